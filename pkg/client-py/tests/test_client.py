@@ -1,11 +1,14 @@
 import asyncio
 import inspect
+import os
 import pickle
 import socket
 import ssl
 import subprocess
+import sys
 import time
 from datetime import datetime
+from pathlib import Path
 
 import pydantic
 import pytest
@@ -206,3 +209,39 @@ def test_a_background_consumer_reports_an_outage_and_its_end(serve, eventually, 
 def test_the_limits_themselves_are_allowed():
     Queen().consume("q", print, concurrency=1, lease_seconds=1, backoff=604800)
     Queen().consume("q", print, lease_seconds=604800, backoff=0)
+
+
+def test_with_instead_of_async_with_is_explained():
+    queen = AsyncQueen()
+    for manager in (queen, queen.transaction(), queen.consume("q", print)):
+        with pytest.raises(TypeError, match="need async with"), manager:
+            pass
+
+
+def test_mypy_matches_validate_with_the_handler(tmp_path):
+    (tmp_path / "worker.py").write_text(
+        """
+from pydantic import BaseModel, TypeAdapter
+from queenmq import AsyncQueen, Message, Queen
+class Order(BaseModel): id: int
+class Other(BaseModel): name: str
+def bill(message: Message[Order]) -> None: ...
+def bill_all(messages: list[Message[Order]]) -> None: ...
+def anything(message: Message) -> None: ...
+def is_order(data: object) -> bool: return True
+Queen().consume("q", bill)
+Queen().consume("q", bill, validate=Order, group="g")
+Queen().consume("q", bill, validate=TypeAdapter(Order).validate_python)
+Queen().consume("q", bill, validate=is_order)
+Queen().consume("q", anything, validate=Order)
+Queen().consume("q", lambda message: message.data["id"])
+Queen().consume("q", bill, validate=Other)  # type: ignore[arg-type]
+Queen().consume("q", bill, validate=Other.model_validate)  # type: ignore[arg-type]
+AsyncQueen().consume_batch("q", bill_all, validate=Order)
+AsyncQueen().consume_batch("q", bill_all, validate=Other)  # type: ignore[arg-type]
+"""
+    )
+    command = [sys.executable, "-m", "mypy", "--strict", "worker.py"]  # which reports an unused ignore
+    source = {"MYPYPATH": str(Path(queenmq.__file__).parent.parent)}
+    run = subprocess.run(command, cwd=tmp_path, env=os.environ | source, capture_output=True, text=True, check=False)
+    assert run.returncode == 0, run.stdout + run.stderr

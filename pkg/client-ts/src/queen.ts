@@ -161,7 +161,8 @@ export class Queen {
     try {
       return timers.scheduleOf(await this.request("GET", path`/api/v1/schedules/${queue}/${key}`));
     } catch (error) {
-      if (error instanceof NotFoundError) return undefined;
+      // A wrong url also gets a 404.
+      if (error instanceof NotFoundError && error.message.startsWith("Schedule not found")) return undefined;
       throw error;
     }
   }

@@ -108,7 +108,7 @@ function headerValue(what: string, value: unknown): string {
   throw new InvalidInputError(`${what} must be a string of printable ASCII`);
 }
 
-function responseError(status: number, header: (name: string) => string | null, text: string): QueenError {
+function responseError(url: string, status: number, header: (name: string) => string | null, text: string): QueenError {
   let body: { error?: string; code?: string; detail?: string } | undefined;
   try {
     // A failed push or ack keeps its array of results.
@@ -118,7 +118,7 @@ function responseError(status: number, header: (name: string) => string | null, 
   }
   const location = header("location");
   const parts = [body?.error ?? "the request failed", body?.detail ?? (location && `it redirects to ${location}`)];
-  const message = `${[...new Set(parts)].filter(Boolean).join(": ")} (HTTP ${status})`;
+  const message = `${[...new Set(parts)].filter(Boolean).join(": ")} (HTTP ${status}${status === 404 ? ` from ${url}` : ""})`;
   const code = body?.code;
   if (status < 500 && status !== 408 && status !== 429) {
     return new (ERRORS[status] ?? QueenError)(message, { status, code });
@@ -186,12 +186,13 @@ export class Transport {
   }
 
   async #attempt<T>(request: Request): Promise<Response<T>> {
-    const { status, headers, text } = await this.#exchange(request);
+    const { base, status, headers, text } = await this.#exchange(request);
     const warning = headers.get("queen-warning");
     if (warning && warning !== 'unknown parameter "concurrent" is ignored') {
       log(this.logger, "warn", "the broker warns about a request", { path: request.path, warning });
     }
-    if (status < 200 || status >= 300) throw responseError(status, (name) => headers.get(name), text);
+    if (status < 200 || status >= 300)
+      throw responseError(base + request.path, status, (name) => headers.get(name), text);
     return { json: (status === 204 ? undefined : parse(request, headers.get("content-type"), text)) as T, text };
   }
 
@@ -212,7 +213,7 @@ export class Transport {
       const request = { method, headers, body, redirect: "manual" as const, signal: controller.signal };
       const response = await this.#http.send(base, withQuery(path, query), request, timeout);
       failed = response.status >= 500;
-      return { status: response.status, headers: response.headers, text: await response.text() };
+      return { base, status: response.status, headers: response.headers, text: await response.text() };
     } catch (error) {
       if (error instanceof QueenError) throw error; // Nothing was sent.
       failed = !abort?.isSet;

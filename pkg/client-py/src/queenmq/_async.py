@@ -7,14 +7,15 @@ import contextvars
 import functools
 import inspect
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import Future
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 from . import _sql as sql
-from ._consumer import AsyncConsumer
-from ._message import Message, origin
+from ._consumer import AsyncConsumer, AsyncOnly
+from ._message import Message, T, origin
+from ._outcome import Validate
 from ._outgoing import PUSH_OPTIONS, Outgoing, PushItem, PushOptions, PushResult, prepare, prepare_item
 from ._producer import Results, all_stored, only_result
 from ._queen import Queen
@@ -74,7 +75,21 @@ class _TokenFunction:
         return self._last if self._last and not began.wait(_BLOCKED_LOOP) else future.result(timeout)
 
 
-class AsyncQueen:
+class _AsyncTransaction(AsyncOnly):
+    def __init__(self, queen: AsyncQueen) -> None:
+        self._queen = queen
+
+    async def __aenter__(self) -> Transaction:
+        self._tx = Transaction(self._queen._queen._transport)
+        return self._tx
+
+    async def __aexit__(self, raised: object, *_: object) -> None:
+        self._tx._open = False
+        if not raised:
+            await self._queen._run(self._tx._commit)
+
+
+class AsyncQueen(AsyncOnly):
     """Is `Queen` for asyncio: its methods are awaited, and handlers and the token function may be `async def`."""
 
     def __init__(
@@ -97,23 +112,32 @@ class AsyncQueen:
         return all_stored(await self._push([prepare_item(queue, item) for item in messages]))
 
     def consume(
-        self, queue: str, handler: Callable[[Message], object], **options: Unpack[ConsumeOptions]
+        self,
+        queue: str,
+        handler: Callable[[Message[T]], object],
+        *,
+        validate: Validate[T] = None,
+        **options: Unpack[ConsumeOptions],
     ) -> AsyncConsumer:
         """See `Queen.consume`."""
-        return AsyncConsumer(self._queen._transport, Settings(queue, handler, False, options), self._note_loop)
+        return AsyncConsumer(
+            self._queen._transport, Settings(queue, handler, False, validate, options), self._note_loop
+        )
 
     def consume_batch(
-        self, queue: str, handler: Callable[[list[Message]], object], **options: Unpack[ConsumeOptions]
+        self,
+        queue: str,
+        handler: Callable[[list[Message[T]]], object],
+        *,
+        validate: Validate[T] = None,
+        **options: Unpack[ConsumeOptions],
     ) -> AsyncConsumer:
         """See `Queen.consume_batch`."""
-        return AsyncConsumer(self._queen._transport, Settings(queue, handler, True, options), self._note_loop)
+        return AsyncConsumer(self._queen._transport, Settings(queue, handler, True, validate, options), self._note_loop)
 
-    @asynccontextmanager
-    async def transaction(self) -> AsyncIterator[Transaction]:
+    def transaction(self) -> AbstractAsyncContextManager[Transaction, None]:
         """See `Queen.transaction`. Use it in `async with`. The methods of the transaction are not awaited."""
-        with Transaction(self._queen._transport)._collecting() as tx:
-            yield tx
-        await self._run(tx._commit)
+        return _AsyncTransaction(self)
 
     async def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str:
         """See `Queen.send_tx`. `connection` is one of asyncpg or psycopg, or a SQLAlchemy `AsyncSession`."""

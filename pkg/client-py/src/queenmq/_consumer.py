@@ -119,7 +119,18 @@ def run_all(*consumers: Consumer) -> None:
                 dispatcher.stop()
 
 
-class AsyncConsumer(_Base):
+class AsyncOnly:
+    """Explains a `with` that lacks its `async`. Type checkers do not see the methods, so they still report it."""
+
+    if not TYPE_CHECKING:
+
+        def __enter__(self, *_: object) -> None:
+            raise TypeError("AsyncQueen, its consumers and its transactions need async with, and not with")
+
+        __exit__ = __enter__
+
+
+class AsyncConsumer(_Base, AsyncOnly):
     """Calls a handler in tasks. `await run()` starts it, and so does `async with consumer:` for the block."""
 
     def __init__(self, transport: Transport, settings: Settings, on_start: Callable[[], None]) -> None:

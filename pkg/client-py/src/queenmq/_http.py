@@ -62,7 +62,7 @@ class Http:
             if not self._own:
                 idle.append(transport) if len(idle) < _MAX_IDLE_CONNECTIONS else transport.close()
         if not response.is_success:
-            raise _response_error(response)
+            raise _response_error(request.url, response)
         return response
 
     def close(self) -> None:
@@ -85,7 +85,7 @@ def _connection_error(url: httpx.URL, error: httpx.RequestError) -> errors.Queen
     return errors.UnavailableError(message) if unsent or rejected else errors.UnansweredError(message)
 
 
-def _response_error(response: httpx.Response) -> errors.QueenError:
+def _response_error(url: httpx.URL, response: httpx.Response) -> errors.QueenError:
     body: dict[str, Any] = {}
     # A failed push or ack keeps its array of results, and the response of a proxy need not be JSON.
     with contextlib.suppress(ValueError, TypeError, IndexError):
@@ -93,7 +93,10 @@ def _response_error(response: httpx.Response) -> errors.QueenError:
         body = dict(parsed[0] if isinstance(parsed, list) else parsed)
     status, code, location = response.status_code, body.get("code"), response.headers.get("location")
     parts = [body.get("error") or "the request failed", body.get("detail"), location and f"it redirects to {location}"]
-    message = f"{': '.join(dict.fromkeys(str(part) for part in parts if part))} (HTTP {status})"
+    origin = f" from {url}" if status == 404 else ""
+    message = f"{': '.join(dict.fromkeys(str(part) for part in parts if part))} (HTTP {status}{origin})"
+    if status < 500 and "delayMs" in message:
+        message += "; delayMs is the option delay, in milliseconds"
     if status < 500 and status not in (408, 429):
         return _ERRORS.get(status, errors.QueenError)(message, status=status, code=code)
     kind = errors.UnansweredError if status >= 500 and code not in _WITHOUT_EFFECT else errors.UnavailableError

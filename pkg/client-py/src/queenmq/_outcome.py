@@ -9,6 +9,10 @@ from typing import Any
 
 from . import _check as check
 from ._errors import InvalidInputError, describe
+from ._message import T
+
+Validate = type[T] | Callable[[Any], T | bool | None] | None
+"""A pydantic model, or a function that converts a payload, tests it, or only raises."""
 
 # How much of an error a broker records.
 _MAX_ERROR_BYTES = 4096

@@ -15,7 +15,8 @@ from . import _timers as timers
 from ._consumer import Consumer
 from ._errors import InvalidInputError, NotFoundError, QueenError
 from ._json import encode, parse_time
-from ._message import Message, origin
+from ._message import Message, T, origin
+from ._outcome import Validate
 from ._outgoing import PUSH_OPTIONS, MessageOptions, PushItem, PushOptions, PushResult, prepare, prepare_item
 from ._producer import Producer, all_stored, only_result
 from ._queue_options import API_OPTIONS, QueueOptions
@@ -59,23 +60,38 @@ class Queen:
         """Pushes many messages. If some fail, it raises a `PushManyError`. For all or none, use a transaction."""
         return all_stored(self._producer.get().push([prepare_item(queue, item) for item in messages]).result())
 
-    def consume(self, queue: str, handler: Callable[[Message], object], **options: Unpack[ConsumeOptions]) -> Consumer:
+    def consume(
+        self,
+        queue: str,
+        handler: Callable[[Message[T]], object],
+        *,
+        validate: Validate[T] = None,
+        **options: Unpack[ConsumeOptions],
+    ) -> Consumer:
         """Returns a consumer that calls the handler for each message: partitions in parallel, and each in order.
 
         Delivery is at least once. A handler that raises uses one of the queue's retries, unless it raises
         `RetryAfter` or `GiveUp`. `ConsumeOptions` describes the options.
+
+        `validate` is a pydantic model, or a function that returns the payload for the handler. If it raises, the
+        message becomes a dead letter without retries, or halts a queue that halts.
         """
-        return Consumer(self._transport, Settings(queue, handler, False, options))
+        return Consumer(self._transport, Settings(queue, handler, False, validate, options))
 
     def consume_batch(
-        self, queue: str, handler: Callable[[list[Message]], object], **options: Unpack[ConsumeOptions]
+        self,
+        queue: str,
+        handler: Callable[[list[Message[T]]], object],
+        *,
+        validate: Validate[T] = None,
+        **options: Unpack[ConsumeOptions],
     ) -> Consumer:
         """Is `consume` for a handler that takes up to `batch_size` messages of one partition.
 
         After an error it gets them again one at a time, so that only the message that fails uses a retry.
         `RetryAfter` delays them all.
         """
-        return Consumer(self._transport, Settings(queue, handler, True, options))
+        return Consumer(self._transport, Settings(queue, handler, True, validate, options))
 
     @contextmanager
     def transaction(self) -> Iterator[Transaction]:
@@ -84,8 +100,11 @@ class Queen:
         A `RollbackError` means that nothing was applied. After a lost response the commit is repeated where that is
         safe, and any remaining doubt is an `OutcomeUnknownError`.
         """
-        with Transaction(self._transport)._collecting() as tx:
+        tx = Transaction(self._transport)
+        try:
             yield tx
+        finally:
+            tx._open = False
         tx._commit()
 
     def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str:
@@ -159,8 +178,10 @@ class Queen:
         """Returns a schedule, or None if there is none."""
         try:
             return timers.schedule_of(self._transport.send("GET", route("/api/v1/schedules/{}/{}", queue, key)).json)
-        except NotFoundError:
-            return None
+        except NotFoundError as error:
+            if str(error).startswith("Schedule not found"):
+                return None
+            raise  # A wrong url also gets a 404.
 
     def delete_schedule(self, queue: str, key: check.Name) -> None:
         """Deletes a schedule. A missing one is not an error."""

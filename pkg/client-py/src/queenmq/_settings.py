@@ -36,9 +36,6 @@ class ConsumeOptions(TypedDict, total=False):
     the queue's `retry_delay` if that is active, and otherwise a second, doubling up to 5 minutes."""
     handler_timeout: check.Seconds | None
     """Cancels the handler, and fails the message unless the handler then succeeds. The default is no limit."""
-    validate: Callable[..., Any] | None
-    """A pydantic model, or a function that returns the payload for the handler. If it raises, the message becomes a
-    dead letter without retries, or halts a queue that halts."""
     batch_size: int
     """The most messages of one pop, and so of one batch. The default is 500."""
     start_at: Literal["oldest", "new"] | datetime | None
@@ -53,8 +50,10 @@ def default_backoff(attempt: int) -> float:
 class Settings:
     """The checked options of a consumer."""
 
-    def __init__(self, queue: str, handler: Callable[[Any], Any], batches: bool, options: ConsumeOptions) -> None:
-        check.options("consume", options, ConsumeOptions.__annotations__)
+    def __init__(
+        self, queue: str, handler: Callable[[Any], Any], batches: bool, validate: object, options: ConsumeOptions
+    ) -> None:
+        check.options("consume", options, ["validate", *ConsumeOptions.__annotations__])
         check.function("the handler", handler)
         self.handler, self.batches = handler, batches
         self.queue = check.name("the queue", queue)
@@ -65,7 +64,7 @@ class Settings:
         self.lease = math.ceil(check.seconds("lease_seconds", options.get("lease_seconds", 60), 1, check.MAX_DELAY))
         self.batch_size = check.integer("batch_size", options.get("batch_size", 500), 1)
         self.handler_timeout = None if timeout is None else check.seconds("handler_timeout", timeout, 0.001)
-        self.validate = validator(options.get("validate"))
+        self.validate = validator(validate)
         self._backoff = options.get("backoff")
         if self._backoff is not None and not callable(self._backoff):
             check.seconds("backoff, unless it is a function,", self._backoff, 0, check.MAX_DELAY)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass, field
 from time import monotonic
 from typing import TYPE_CHECKING, Any
@@ -89,13 +87,6 @@ class Transaction:
         if not self._open:
             raise InvalidInputError("the transaction has ended; add to it within its with block")
         operations.append(operation)
-
-    @contextmanager
-    def _collecting(self) -> Iterator[Transaction]:
-        try:
-            yield self
-        finally:
-            self._open = False
 
     def _commit(self) -> None:
         acks = [{"type": "ack", "consumerGroup": p["consumerGroup"]} | ack_of(p, "completed") for p, _ in self._acks]

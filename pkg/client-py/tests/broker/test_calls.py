@@ -1,8 +1,10 @@
+import os
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 
 import pytest
 
+import queenmq
 from queenmq import InvalidInputError, RollbackError
 
 
@@ -83,3 +85,15 @@ def test_a_new_group_starts_where_it_is_told(queen, name, receive, eventually):
         eventually(lambda: queen.push(name, 1) and got)
     assert got[0].data == 1
     assert receive(name, group="later", start_at=first.created_at + timedelta(microseconds=1))[0].data == 1
+
+
+def test_a_url_with_a_wrong_path_is_named_and_is_no_missing_schedule():
+    url = os.environ["QUEEN_SERVER"] + "/queen"
+    with pytest.raises(queenmq.NotFoundError, match=f"{url}/api/v1/"):
+        queenmq.Queen(url).get_schedule("q", "k")
+
+
+def test_an_error_about_a_delay_names_the_option(queen, name):
+    for call in (lambda: queen.push(name, 1, delay=1e10), lambda: queen.set_timer(name, "k", 1, delay=1e10)):
+        with pytest.raises(queenmq.QueenError, match="the option delay"):
+            call()

@@ -178,3 +178,8 @@ describe("with a broker", { concurrency: true }, () => {
     assert.match((await until(async () => (await deadLetters()).messages[0])).errorMessage, /ZodError/);
   });
 });
+
+test("a url with a wrong path is named, and is no missing schedule", async () => {
+  const url = `${process.env.QUEEN_SERVER}/queen`;
+  await assert.rejects(new Queen({ url }).getSchedule("q", "k"), (error) => error.message.includes(`${url}/api/v1/`));
+});
