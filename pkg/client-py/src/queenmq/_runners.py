@@ -6,6 +6,7 @@ import asyncio
 import contextvars
 import inspect
 import threading
+import traceback
 from contextlib import suppress
 from functools import partial
 
@@ -15,6 +16,8 @@ from ._errors import QueenError
 from ._message import Call, handling
 from ._threads import Pool
 from ._tracing import span_of
+
+_THREAD_POLL = 0.02
 
 
 def check_finished(result: object) -> None:
@@ -60,6 +63,22 @@ class ThreadRunner:
         finally:
             handling.reset(token)
         return None
+
+
+def _thread_runs(error: BaseException | None) -> bool:
+    """Reports whether a handler was cancelled in `asyncio.to_thread`, and that thread has not returned yet.
+
+    asyncio offers no handle on the thread. But it runs in a context of its own, which nobody else can enter meanwhile.
+    """
+    while error:
+        for frame, _ in traceback.walk_tb(error.__traceback__):
+            for value in frame.f_locals.values() if frame.f_code is asyncio.to_thread.__code__ else ():
+                try:
+                    isinstance(value, contextvars.Context) and value.run(int)
+                except RuntimeError:
+                    return True
+        error = error.__context__
+    return False
 
 
 class TaskRunner:
@@ -109,6 +128,10 @@ class TaskRunner:
                 await asyncio.sleep(0)
             if dispatcher.stopping():
                 call.reason = QueenError("the consumer is stopping")
+        # The message must not be retried beside its thread. The watch limits this wait, as it does for any handler.
+        while call.reason and not call.unsettled.locked() and _thread_runs(error):
+            with suppress(asyncio.CancelledError):
+                await asyncio.sleep(_THREAD_POLL)
         if dispatcher.finish(claim, call, error):
             self.serve(claim)
 

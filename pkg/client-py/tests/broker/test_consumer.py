@@ -42,6 +42,29 @@ def test_a_blocked_event_loop_keeps_its_lease(queen, name):
     assert queen.request("GET", f"/api/v1/pop/queue/{name}") is None
 
 
+@pytest.mark.parametrize("stubborn", [False, True])
+def test_a_retry_waits_for_the_thread_of_a_cancelled_handler(queen, async_queen, name, caplog, stubborn):
+    queen.push(name, 1)
+    events, release = [], threading.Event()
+
+    def work(message):
+        message.cancelled.wait(60)
+        release.wait(60 if stubborn else 0.3)
+        events.append("thread ended")
+
+    async def handle(message):
+        if message.attempt == 1:
+            await asyncio.to_thread(work, message)
+        events.append("retried")
+        release.set()
+        consumer.stop()
+
+    consumer = async_queen.consume(name, handle, handler_timeout=3, backoff=0)
+    asyncio.run(asyncio.wait_for(consumer.run(), 60))
+    assert events == (["retried", "thread ended"] if stubborn else ["thread ended", "retried"])
+    assert ("is left running" in caplog.text) == stubborn
+
+
 def test_a_wait_for_the_event_loop_is_no_timeout(queen, async_queen, name):
     queen.configure(name, retry_limit=0)
     queen.push_many(name, [{"data": n, "partition": n} for n in range(30)])
