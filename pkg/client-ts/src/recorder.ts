@@ -98,7 +98,7 @@ export class Recorder extends Queen {
     if (op === "delete") return { ...current, applied: keys.delete(name) };
     if (op === "incr") {
       const before = current ? current.value : 0;
-      if (typeof before !== "number") return refused("type");
+      if (typeof before !== "number") return { ...refused("type"), value: 0 };
       if (before + delta < min || before + delta > max) return refused("limit");
       value = before + delta;
     }

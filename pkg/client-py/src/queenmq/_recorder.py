@@ -99,7 +99,7 @@ class _Recording(httpx.BaseTransport):
             return keys.pop(name) | {"applied": True}
         if op == "incr":
             if type(current.get("value", 0)) not in (int, float):
-                return refused | {"reason": "type"}
+                return refused | {"reason": "type", "value": 0}
             value = current.get("value", 0) + operation["delta"]
             if not operation.get("min", -math.inf) <= value <= operation.get("max", math.inf):
                 return refused | {"reason": "limit"}

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { ForbiddenError, InvalidInputError, NotFoundError, RawJson } from "@queenmq/client";
+import { ForbiddenError, InvalidInputError, NotFoundError, Queen, RawJson } from "@queenmq/client";
 import { z } from "zod";
 import { until } from "../support.js";
 import { collect, drain, queen, unique } from "./support.js";
