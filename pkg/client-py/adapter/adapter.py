@@ -150,7 +150,8 @@ def take(queen: Queen, step: Step, message: Any = None, open_: Any = None) -> No
         elif step["op"] == "begin":
             import psycopg
 
-            open_.connection = open_.enter_context(psycopg.connect(SETTINGS["database"]))
+            open_.connection = psycopg.connect(SETTINGS["database"])
+            open_.callback(open_.connection.close)
             queen.ack_tx(open_.connection, message)
             open_.connection.execute(INSERT.format("%s"), [message.text])
             queen.send_tx(open_.connection, step["queue"], message.data)

@@ -64,7 +64,8 @@ def test_a_rejection_is_a_typed_error_that_can_be_pickled(serve, status, kind):
     with pytest.raises(kind) as raised:
         Queen(server.url).push("q", 1)
     error = pickle.loads(pickle.dumps(raised.value))
-    assert (type(error), str(error), error.status, error.code) == (kind, f"no: because (HTTP {status})", status, "c")
+    text = f"no: because (HTTP 404 from {server.url}/api/v1/push)" if status == 404 else f"no: because (HTTP {status})"
+    assert (type(error), str(error), error.status, error.code) == (kind, text, status, "c")
     assert len(server.requests) == 1
 
 
@@ -235,10 +236,10 @@ Queen().consume("q", bill, validate=TypeAdapter(Order).validate_python)
 Queen().consume("q", bill, validate=is_order)
 Queen().consume("q", anything, validate=Order)
 Queen().consume("q", lambda message: message.data["id"])
-Queen().consume("q", bill, validate=Other)  # type: ignore[arg-type]
-Queen().consume("q", bill, validate=Other.model_validate)  # type: ignore[arg-type]
+Queen().consume("q", bill, validate=Other)  # type: ignore
+Queen().consume("q", bill, validate=Other.model_validate)  # type: ignore
 AsyncQueen().consume_batch("q", bill_all, validate=Order)
-AsyncQueen().consume_batch("q", bill_all, validate=Other)  # type: ignore[arg-type]
+AsyncQueen().consume_batch("q", bill_all, validate=Other)  # type: ignore
 """
     )
     command = [sys.executable, "-m", "mypy", "--strict", "worker.py"]  # which reports an unused ignore

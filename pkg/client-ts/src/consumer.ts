@@ -102,7 +102,6 @@ export class RunningConsumer implements Consumer {
   };
 
   async #run(): Promise<void> {
-    await trackHandlers();
     const pollers = Math.min(Math.floor(this.#settings.concurrency / HANDLERS_PER_POLLER), MAX_POLLERS);
     for (let i = 0; i < Math.max(pollers, 1); i++) this.#spawn(this.#poll(i === 0));
     const watching = this.#watcher.run(this.#finished);
@@ -136,6 +135,7 @@ export class RunningConsumer implements Consumer {
 
   /** While there are no messages or no broker, only the first poller goes on. */
   async #poll(isFirst: boolean): Promise<void> {
+    if (isFirst) await trackHandlers();
     for (let found = false, failures = 0; ;) {
       if (!isFirst && !found) await sleep(Infinity, this.#found, this.#stopping);
       // Waiters are served in order, so this also waits for the claims and acks that are queued.

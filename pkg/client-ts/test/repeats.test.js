@@ -91,7 +91,12 @@ test("a rejection has its class, status and code, and is not repeated", async ()
   const names = { 400: "InvalidInput", 401: "Unauthenticated", 403: "Forbidden", 404: "NotFound", 409: "Queen" };
   for (const [status, name] of Object.entries({ ...names, 413: "InvalidInput" })) {
     const { queen, requests } = mock(() => reply(+status, { error: "no", detail: "why", code: "c" }));
-    const expected = { name: `${name}Error`, status: +status, code: "c", message: `no: why (HTTP ${status})` };
+    const expected = {
+      name: `${name}Error`,
+      status: +status,
+      code: "c",
+      message: `no: why (HTTP ${status}${Number(status) === 404 ? " from http://broker.test/api/v1/read" : ""})`,
+    };
     await assert.rejects(queen.request("GET", "/api/v1/read"), expected);
     assert.equal(requests.length, 1);
   }
