@@ -29,6 +29,8 @@ type KeyOperation = Operation & Partial<Record<"expect" | "delta" | "min" | "max
 type Keys = Map<string, { value: unknown; version: number }>;
 type Body = Operation & { items: Item[]; operations: (Item & KeyOperation)[]; kv: KeyOperation[]; timers: Operation[] };
 
+const addressOf = ({ queue, partition, transactionId }: Item) => JSON.stringify([queue, partition, transactionId]);
+
 const NO_SCHEDULE = { cron: null, timezone: null, everyMs: null, paused: false, nextAt: null, lastAt: null };
 
 /**
@@ -42,6 +44,8 @@ export class Recorder extends Queen {
   readonly operations: Operation[] = [];
   #keys: Keys = new Map();
   #version = 0;
+  /** The id of each message, by its address. */
+  readonly #ids = new Map<string, string>();
   readonly #timers = new Set<string>();
   readonly #schedules = new Map<string, object>();
 
@@ -79,6 +83,10 @@ export class Recorder extends Queen {
   }
 
   #commit({ operations, kv, timers }: Pick<Body, "operations" | "kv" | "timers">): object {
+    const names = kv.map(({ ns, key }) => JSON.stringify([ns, key]));
+    if (new Set(names).size < names.length) return { reason: "bad_request", error: "kv_duplicate_key_in_call" };
+    if (operations.some((item) => item.type === "push" && this.#ids.has(addressOf(item))))
+      return { reason: "duplicate" };
     const keys = new Map(this.#keys);
     const written = kv.map((operation) => this.#key(keys, operation));
     if (written.some(({ applied }, i) => kv[i]!.required && !applied)) return { reason: "kv_precondition" };
@@ -99,7 +107,7 @@ export class Recorder extends Queen {
     if (op === "incr") {
       const before = current ? current.value : 0;
       if (typeof before !== "number") return { ...refused("type"), value: 0 };
-      if (before + delta < min || before + delta > max) return refused("limit");
+      if (before + delta < min || before + delta > max) return { ...refused("limit"), value: before };
       value = before + delta;
     }
     return { ...keys.set(name, { value, version: ++this.#version }).get(name), applied: true };
@@ -127,13 +135,22 @@ export class Recorder extends Queen {
     return this.#schedules.get(name) ?? Response.json({ error: "Schedule not found" }, { status: 404 });
   }
 
-  #record({ queue, partition, transactionId, payload, headers, delayMs, deliverAt }: Item) {
+  #record(item: Item) {
+    const { queue, partition, transactionId, payload, headers, delayMs, deliverAt } = item;
+    const known = this.#ids.get(addressOf(item));
+    const messageId = known ?? randomId();
     const recorded: Recorded = { queue, partition, transactionId, data: payload };
     if (headers) recorded.headers = headers;
     if (delayMs) recorded.delayMs = delayMs;
     if (deliverAt) recorded.deliverAt = new Date(deliverAt);
-    this.messages.push(recorded);
-    const messageId = randomId();
-    return { status: "queued", message_id: messageId, messageId, transactionId };
+    if (!known) this.messages.push(recorded);
+    this.#ids.set(addressOf(item), messageId);
+    return {
+      status: known ? "duplicate" : "queued",
+      duplicate: Boolean(known),
+      message_id: messageId,
+      messageId,
+      transactionId,
+    };
   }
 }

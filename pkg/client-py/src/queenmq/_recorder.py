@@ -42,12 +42,17 @@ class Recorded:
     deliver_at: datetime | None
 
 
+def _address(item: Json) -> tuple[str, str, str]:
+    return item["queue"], item["partition"], item["transactionId"]
+
+
 class _Recording(httpx.BaseTransport):
     def __init__(self) -> None:
         self._lock = threading.Lock()  # protects the rest
         self.messages: list[Recorded] = []
         self.operations: list[Json] = []
         self._keys: dict[tuple[str, str], Json] = {}
+        self._ids: dict[tuple[str, str, str], str] = {}  # of the messages
         self._versions = itertools.count(1)
         self._timers: set[tuple[str, str]] = set()
         self._schedules: dict[tuple[str, str], Json] = {}
@@ -76,6 +81,10 @@ class _Recording(httpx.BaseTransport):
         return httpx.Response(400, json={"error": error})
 
     def _commit(self, operations: list[Json], kv: list[Json], timers: list[Json]) -> Json:
+        if len({(each["ns"], each["key"]) for each in kv}) < len(kv):
+            return {"reason": "bad_request", "error": "kv_duplicate_key_in_call"}
+        if any(item["type"] == "push" and _address(item) in self._ids for item in operations):
+            return {"reason": "duplicate"}
         keys = dict(self._keys)
         written = [self._key(keys, operation) for operation in kv]
         if any(each.get("required") and not result["applied"] for each, result in zip(kv, written, strict=True)):
@@ -102,7 +111,7 @@ class _Recording(httpx.BaseTransport):
                 return refused | {"reason": "type", "value": 0}
             value = current.get("value", 0) + operation["delta"]
             if not operation.get("min", -math.inf) <= value <= operation.get("max", math.inf):
-                return refused | {"reason": "limit"}
+                return refused | {"reason": "limit", "value": current.get("value", 0)}
         keys[name] = {"value": value, "version": next(self._versions)}
         return keys[name] | {"applied": True}
 
@@ -115,7 +124,9 @@ class _Recording(httpx.BaseTransport):
             return {"status": "cancelled" if existed else "absent"}
         self.operations.append(timer | {"payload": decode(b64decode(timer["payload"]).decode())})
         self._timers.add(name)
-        due = check.instant("the delay", datetime.now(timezone.utc) + timedelta(milliseconds=timer["delayMs"]))
+        due = check.instant(
+            "the delay", datetime.now(timezone.utc) + timedelta(milliseconds=min(timer["delayMs"], 1e14))
+        )
         return {"ok": True, "status": "rescheduled" if existed else "scheduled", "deliverAt": due}
 
     def _schedule(self, method: str, queue: str, key: str, body: Json) -> object:
@@ -128,16 +139,15 @@ class _Recording(httpx.BaseTransport):
         return self._schedules.get((queue, key)) or httpx.Response(404, json={"error": "Schedule not found"})
 
     def _record(self, item: Json) -> Json:
-        queue, partition, transaction_id = item["queue"], item["partition"], item["transactionId"]
-        delay, at = (
-            item.get("delayMs") and item["delayMs"] / 1000,
-            item.get("deliverAt") and parse_time(item["deliverAt"]),
-        )
-        self.messages.append(
-            Recorded(queue, partition, item["payload"], transaction_id, item.get("headers", {}), delay, at)
-        )
-        message_id = str(uuid.uuid4())
-        return {"status": "queued", "message_id": message_id, "messageId": message_id, "transactionId": transaction_id}
+        queue, partition, transaction_id = address = _address(item)
+        duplicate, message_id = address in self._ids, self._ids.setdefault(address, str(uuid.uuid4()))
+        delay = item.get("delayMs") and item["delayMs"] / 1000
+        at = item.get("deliverAt") and parse_time(item["deliverAt"])
+        if not duplicate:
+            headers = item.get("headers", {})
+            self.messages.append(Recorded(queue, partition, item["payload"], transaction_id, headers, delay, at))
+        ids = {"message_id": message_id, "messageId": message_id, "transactionId": transaction_id}
+        return ids | {"status": "duplicate" if duplicate else "queued", "duplicate": duplicate}
 
 
 class Recorder(Queen):

@@ -4,11 +4,11 @@ from queenmq import RollbackError
 from queenmq.testing import Recorder
 
 
-def rolled_back(q, n):
+def rolled_back(q, n, add):
     try:
         with q.transaction() as tx:
             tx.delete_key(n, "count")
-            tx.delete_key(n, "none", required=True)
+            add(tx)
     except RollbackError as error:
         return error.reason
 
@@ -31,7 +31,12 @@ def results(q, n):
         q.incr_key(n, "k", forever=True),
         q.incr_key(n, "count", forever=True, by=2, max=3),
         q.incr_key(n, "count", forever=True, by=2, max=3),
-        rolled_back(q, n),
+        q.incr_key(n, "new", forever=True, by=9, max=5),
+        q.push(n, 1, transaction_id=1).status,
+        q.push(n, 1, transaction_id=1).status,
+        rolled_back(q, n, lambda tx: tx.delete_key(n, "none", required=True)),
+        rolled_back(q, n, lambda tx: tx.delete_key(n, "count")),
+        rolled_back(q, n, lambda tx: tx.push(n, 1, transaction_id=1)),
         q.get_key(n, "count"),
         q.delete_key(n, "k"),
         q.get_key(n, "k"),
@@ -46,7 +51,7 @@ def results(q, n):
     ]
 
 
-def test_keys_timers_and_schedules_give_the_results_of_a_broker(queen, name):
+def test_pushes_keys_timers_and_schedules_give_the_results_of_a_broker(queen, name):
     recorder = Recorder()
     assert [*map(comparable, results(recorder, name))] == [*map(comparable, results(queen, name))]
     assert next(each["payload"] for each in recorder.operations if each["op"] == "schedule") == "é"

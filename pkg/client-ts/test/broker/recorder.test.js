@@ -18,7 +18,16 @@ async function results(q, n) {
     () => q.incrKey(n, "count", { ...forever, by: 2, max: 3 }),
     () => q.incrKey(n, "count", { ...forever, by: 2, max: 3 }),
     () => q.transaction((tx) => tx.deleteKey(n, "count").deleteKey(n, "none", { required: true })),
+    () => q.transaction((tx) => tx.deleteKey(n, "count").deleteKey(n, "count")),
     () => q.getKey(n, "count"),
+    () => q.incrKey(n, "new", { ...forever, by: 9, max: 5 }),
+    async () => (await q.push(n, 1, { transactionId: 1 })).status,
+    async () => (await q.push(n, 1, { transactionId: 1 })).status,
+    () => q.transaction((tx) => tx.push(n, 1, { transactionId: 1 })),
+    async () =>
+      (await q.transaction((tx) => tx.push(n, 1, { transactionId: 2 }).push(n, 1, { transactionId: 2 }))).pushes.map(
+        ({ status }) => status,
+      ),
     () => q.deleteKey(n, "k"),
     () => q.getKey(n, "k"),
     () => q.setTimer(n, "a/b", "é", { delayMs: 3_600_000 }),
@@ -38,7 +47,7 @@ async function results(q, n) {
   return all;
 }
 
-test("a Recorder's keys, timers and schedules give the results of a broker's", async () => {
+test("a Recorder's pushes, keys, timers and schedules give the results of a broker's", async () => {
   const [recorder, name] = [new Recorder(), `recorder-${crypto.randomUUID()}`];
   assert.deepEqual(await results(recorder, name), await results(new Queen({ url: process.env.QUEEN_SERVER }), name));
   assert.equal(recorder.operations.find(({ op }) => op === "schedule").payload, "é");
