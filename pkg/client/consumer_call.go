@@ -37,7 +37,6 @@ type ownAck struct {
 	completes bool
 	// committed is false while the outcome is unknown, as it always is in the caller's SQL transaction.
 	committed bool
-	inSQL     bool
 }
 
 // released reports whether the ack has ended the lease without completing its message.
@@ -62,7 +61,27 @@ func (at claimPosition) noteOwnAck(ack Ack, committed bool) {
 	if completes && committed {
 		call.committed.Store(max(call.committed.Load(), int64(at.index+1)))
 	}
-	call.own.Store(&ownAck{completes, committed, ack.afterSQL && at.index == call.end-1})
+	call.own.Store(&ownAck{completes, committed})
+}
+
+const notCommitted = "queen: a handler returned although its SQL transaction had not committed; returning completes its message anyway"
+
+// sqlAck is an ack in a handler's SQL transaction. The next ack finds out whether it has committed: that of a
+// later handler, or else the consumer's.
+type sqlAck struct {
+	index  int
+	offset int64
+	xid    string
+}
+
+// earlierSQLAck returns the claim's last ack in SQL, if the handler that made it has returned.
+func (at claimPosition) earlierSQLAck() sqlAck {
+	if at.claim != nil {
+		if last := at.claim.lastSQLAck.Load(); last != nil && last.index < at.claim.latest.Load().first {
+			return *last
+		}
+	}
+	return sqlAck{}
 }
 
 // failedAt returns the position in the claim of the first message that the call did not complete. known

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"log/slog"
 	"sync/atomic"
 	"time"
 )
@@ -22,12 +23,13 @@ type claim struct {
 	done         chan struct{}
 	lost, paused atomic.Bool
 	// latest is the last call of the handler, or nil before the first.
-	latest atomic.Pointer[handlerCall]
+	latest     atomic.Pointer[handlerCall]
+	lastSQLAck atomic.Pointer[sqlAck]
+	log        *slog.Logger
 
 	// The rest belongs to the goroutine that serves the claim.
 	completed  int // messages[:completed] need no handler any more
 	written    int // the broker has the acks of messages[:written]
-	ackedInSQL int // a handler has called AckTx for messages[:ackedInSQL]
 	writtenAt  time.Time
 	sliceBegan time.Time
 	touched    bool // an ack has been sent, by the consumer or by a handler
@@ -50,7 +52,8 @@ func (p *claim) lose() bool {
 func (p *claim) afterProgress(acks ...Ack) []Ack {
 	if p.completed > p.written {
 		progress := p.messages[p.completed-1].Ack(AckCompleted)
-		progress.afterSQL = p.completed == p.ackedInSQL
+		last := p.lastSQLAck.Load()
+		progress.afterSQL = last != nil && last.index == p.completed-1
 		return append([]Ack{progress}, acks...)
 	}
 	return acks
@@ -95,9 +98,6 @@ func (c *Consumer) settle(p *claim, call *handlerCall) (acks []Ack, ended bool) 
 	own := call.own.Load()
 	if own != nil {
 		p.touched, p.written = true, max(p.written, int(call.committed.Load()))
-		if own.inSQL {
-			p.ackedInSQL = call.end
-		}
 	}
 	p.completed = max(failed, p.written)
 	if call.err == nil && (own == nil || own.completes) {

@@ -28,7 +28,7 @@ type lease struct {
 // leaseKey is the key of the *lease in the context of its handlers.
 type leaseKey struct{}
 
-func newLease(handlers context.Context, batch *Batch, expires time.Time) *lease {
+func (c *Consumer) newLease(handlers context.Context, batch *Batch, expires time.Time) *lease {
 	l := &lease{id: batch.LeaseID, received: time.Now()}
 	l.expires.Store(&expires)
 	handlers = context.WithValue(handlers, leaseKey{}, l)
@@ -36,7 +36,7 @@ func newLease(handlers context.Context, batch *Batch, expires time.Time) *lease 
 	for _, m := range batch.Messages {
 		p := byPartition[m.PartitionID]
 		if p == nil {
-			p = &claim{lease: l, partitionID: m.PartitionID, done: make(chan struct{})}
+			p = &claim{log: c.log, lease: l, partitionID: m.PartitionID, done: make(chan struct{})}
 			p.ctx, p.cancel = context.WithCancelCause(handlers)
 			byPartition[m.PartitionID], l.claims = p, append(l.claims, p)
 		}
@@ -155,8 +155,7 @@ func (c *Consumer) unsettled(ctx context.Context, l *lease, acks []Ack, results 
 		case r.Halted:
 			c.log.ErrorContext(ctx, "queen: a partition has halted", "partitionId", acks[i].PartitionID, "transactionId", r.TransactionID)
 		case r.Success && !r.Noop && acks[i].afterSQL:
-			c.log.ErrorContext(ctx, "queen: a handler returned although its SQL transaction had not committed, so its message was completed without it",
-				"partitionId", acks[i].PartitionID, "transactionId", r.TransactionID)
+			c.log.ErrorContext(ctx, notCommitted, "partitionId", acks[i].PartitionID, "transactionId", r.TransactionID)
 		case r.Success:
 		case !r.Code.final():
 			again = append(again, acks[i])

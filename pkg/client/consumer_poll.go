@@ -75,7 +75,7 @@ func (c *Consumer) accept(run contexts, batch *Batch, sent time.Time) {
 	}
 	// The response may have been delayed, but the broker granted the lease before its wait ended.
 	granted := sent.Add(min(time.Since(sent), c.options.Wait))
-	l := newLease(run.handlers, batch, granted.Add(c.options.Lease))
+	l := c.newLease(run.handlers, batch, granted.Add(c.options.Lease))
 	c.writing.Go(func() { c.keep(run.writes, l) })
 	for _, p := range c.register(l.claims) {
 		slot := c.acquireHandler(p)

@@ -90,13 +90,22 @@ func (c *Client) AckTx(ctx context.Context, tx Tx, m *Message) error {
 	if m == nil || m.LeaseID == "" {
 		return invalid("AckTx needs a message that was popped with a lease")
 	}
-	const query = `SELECT queen.ack($1::text::uuid, $2::text, $3::text, $4::bigint)::text`
-	if _, err := tx.call(ctx, query, m.PartitionID, m.Group, m.LeaseID, m.Offset); err != nil {
+	// It returns the id of its transaction, or does nothing if that of the handler before has not committed.
+	const query = `SELECT CASE WHEN pg_xact_status(NULLIF($5::text, '')::xid8) <> 'committed' THEN ''
+		ELSE queen.ack($1::text::uuid, $2::text, $3::text, $4::bigint)::text || pg_current_xact_id() END`
+	earlier := m.claim.earlierSQLAck()
+	xid, err := tx.call(ctx, query, m.PartitionID, m.Group, m.LeaseID, m.Offset, earlier.xid)
+	if err == nil && xid == "" && earlier.xid != "" {
+		m.claim.claim.log.ErrorContext(ctx, notCommitted, "partitionId", m.PartitionID, "offset", earlier.offset)
+		xid, err = tx.call(ctx, query, m.PartitionID, m.Group, m.LeaseID, m.Offset, "")
+	}
+	if err != nil {
 		return fmt.Errorf("queen.ack: %w", err)
 	}
-	ack := m.Ack(AckCompleted)
-	ack.afterSQL = true
-	m.claim.noteOwnAck(ack, false)
+	if p := m.claim.claim; p != nil {
+		p.lastSQLAck.Store(&sqlAck{m.claim.index, m.Offset, xid})
+	}
+	m.claim.noteOwnAck(m.Ack(AckCompleted), false)
 	return nil
 }
 

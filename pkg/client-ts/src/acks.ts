@@ -12,6 +12,9 @@ const OPTIONS_TIMEOUT_MS = 10_000;
 /** After an error it asks again before a message has used its retries. */
 const OPTIONS_RETRY_MS = 500;
 
+export const NOT_COMMITTED =
+  "a handler returned although its SQL transaction had not committed; returning completes its message anyway";
+
 interface AckResult {
   success: boolean;
   code?: string;
@@ -76,10 +79,8 @@ export class AckWriter {
       const text = result.halted ? "a partition has halted" : "a message has become a dead letter";
       this.settings.log("error", text, { transactionId, offset });
     }
-    if (result.success && !result.noop && status === "completed" && lease.sqlAcks.get(partitionId) === offset) {
-      const text =
-        "a handler returned although its SQL transaction had not committed, so its message was completed without it";
-      this.settings.log("error", text, { transactionId, offset });
+    if (result.success && !result.noop && status === "completed" && lease.sqlAcks.get(partitionId)?.offset === offset) {
+      this.settings.log("error", NOT_COMMITTED, { partitionId, offset });
     }
     if (result.success) return false;
     // Earlier releases send no code, and give a failure of the database a detail.

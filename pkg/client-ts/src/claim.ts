@@ -1,19 +1,11 @@
 // The messages of one partition under one lease, and the acks that follow from their handlers' results.
 
+import { NOT_COMMITTED } from "./acks.js";
 import { Call, type Failure } from "./call.js";
 import { HandlerTimeoutError, LeaseLostError } from "./errors.js";
 import { asHandler } from "./handling.js";
 import type { Lease } from "./lease.js";
-import {
-  type Ack,
-  ackOf,
-  attemptOf,
-  Delivered,
-  type Message,
-  type OwnAck,
-  type Popped,
-  type Source,
-} from "./message.js";
+import { type Ack, ackOf, attemptOf, Delivered, type Message, type Popped, type Source } from "./message.js";
 import { GiveUp, outcomeOf, RetryAfter, Unprocessable, validated } from "./outcome.js";
 import type { Settings } from "./settings.js";
 import { inSpan } from "./tracing.js";
@@ -64,11 +56,26 @@ export class Claim implements Source {
     return this.lease.textOf(popped);
   }
 
-  noteOwnAck(popped: Popped, state: OwnAck): void {
+  noteOwnAck(popped: Popped, committed: boolean): void {
     this.#ownAck = true;
     if (this.call) this.call.ownAck = true;
-    if (state === "sql") this.lease.sqlAcks.set(popped.partitionId, popped.offset);
-    if (state === "committed") this.#committed = Math.max(this.#committed, this.messages.indexOf(popped) + 1);
+    if (committed) this.#committed = Math.max(this.#committed, this.messages.indexOf(popped) + 1);
+  }
+
+  /** The next ack finds out whether this one has committed: a handler's here, or the consumer's in `AckWriter`. */
+  async ackInSql(popped: Popped, run: (earlier: string | null) => Promise<string>): Promise<void> {
+    const { partitionId, offset } = popped;
+    const earlier = this.lease.sqlAcks.get(partitionId);
+    let xid = await run(
+      earlier && earlier.offset <= (this.messages[this.#completed - 1]?.offset ?? -1) ? earlier.xid : null,
+    );
+    if (!xid) {
+      this.settings.log("error", NOT_COMMITTED, { partitionId, offset: earlier?.offset });
+      this.lease.sqlAcks.delete(partitionId);
+      xid = await run(null);
+    }
+    this.lease.sqlAcks.set(partitionId, { offset, xid });
+    this.noteOwnAck(popped, false);
   }
 
   /** Ends a claim whose lease has ended. A handler's own ack may be the cause, so that handler is not aborted. */

@@ -9,8 +9,8 @@ export class Lease {
   readonly received = now();
   /** Set when no claim needs the lease any more. */
   readonly ended = new Flag();
-  /** The last offset that a handler has acknowledged in an SQL transaction, by partition id. */
-  readonly sqlAcks = new Map<string, number>();
+  /** The last ack that a handler has made in an SQL transaction, by partition id. */
+  readonly sqlAcks = new Map<string, { offset: number; xid: string }>();
   /** A late ack has been logged. */
   reportedLate = false;
   #texts: Map<Popped, string> | undefined;

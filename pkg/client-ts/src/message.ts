@@ -59,16 +59,16 @@ export function ackOf({ partitionId, transactionId, offset, leaseId }: Popped, s
 /** A broker omits `attempt` on a first delivery, and earlier releases always do. */
 export const attemptOf = (popped: Popped): number => popped.attempt ?? popped.deliveryAttempt ?? 1;
 
-export type OwnAck = "sent" | "committed" | "sql";
-
 /** Where a message came from. */
 export interface Source {
   readonly queue: string;
   /** When the lease ends unless it is renewed. */
   readonly expires: number;
   textOf(popped: Popped): string;
-  /** A handler acknowledges the message itself. The library never learns whether an `sql` transaction commits. */
-  noteOwnAck(popped: Popped, state: OwnAck): void;
+  /** A handler acknowledges the message itself. `committed` is false until that is known to have succeeded. */
+  noteOwnAck(popped: Popped, committed: boolean): void;
+  /** Runs the statement of `ackTx`, with the id of an earlier transaction that should have committed. */
+  ackInSql?(popped: Popped, run: (earlier: string | null) => Promise<string>): Promise<void>;
 }
 
 export class Delivered<T> implements Message<T> {

@@ -15,7 +15,9 @@ export type SqlTransaction =
 // Every parameter is text, which all drivers pass in the same way.
 const SEND = `SELECT queen.send($1::text, $2::text::jsonb, $3::text, $4::text, $5::text::jsonb,
   COALESCE(clock_timestamp() + $6::text::bigint * interval '1 millisecond', $7::text::timestamptz))::text`;
-const ACK = "SELECT queen.ack($1::text::uuid, $2::text, $3::text, $4::text::bigint)::text";
+// It returns the id of its transaction, or does nothing and returns "" if that of the handler before has not committed.
+const ACK = `SELECT CASE WHEN pg_xact_status($5::text::xid8) <> 'committed' THEN ''
+  ELSE queen.ack($1::text::uuid, $2::text, $3::text, $4::text::bigint)::text || pg_current_xact_id() END`;
 
 function query(tx: SqlTransaction, text: string, values: Values): PromiseLike<readonly Row[]> {
   const connection = Object(tx) as SqlTransaction & { getTransactionStatus?(): string | null };
@@ -49,6 +51,7 @@ export function send(tx: SqlTransaction, { members, payload }: Outgoing): Promis
 
 export async function ack(tx: SqlTransaction, message: Message): Promise<void> {
   const { popped, source } = Delivered.origin(message);
-  await call(tx, ACK, [popped.partitionId, popped.consumerGroup, popped.leaseId, String(popped.offset)]);
-  source.noteOwnAck(popped, "sql");
+  const values = [popped.partitionId, popped.consumerGroup, popped.leaseId, String(popped.offset)];
+  const run = (earlier: string | null) => call(tx, ACK, [...values, earlier]);
+  await (source.ackInSql ? source.ackInSql(popped, run) : run(null));
 }

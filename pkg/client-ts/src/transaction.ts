@@ -95,12 +95,12 @@ export class Operations implements Transaction {
     const body = `{"operations":[${operations.join()}],"kv":[${this.#keys.join()}],"timers":[${this.#timers.join()}]}`;
     const request = { method: "POST", path: "/api/v1/transaction", body };
     const began = now();
-    for (const { popped, source } of this.#acks) source.noteOwnAck(popped, "sent");
+    for (const { popped, source } of this.#acks) source.noteOwnAck(popped, false);
     const result = await this.#send(request).catch(async (error: unknown) => {
       if (error instanceof OutcomeUnknownError && (await this.#rejectsRepeat(began))) return this.#repeat(request);
       throw error;
     });
-    for (const { popped, source } of this.#acks) source.noteOwnAck(popped, "committed");
+    for (const { popped, source } of this.#acks) source.noteOwnAck(popped, true);
     return result;
   }
 

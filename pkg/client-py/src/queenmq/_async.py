@@ -146,8 +146,8 @@ class AsyncQueen(AsyncOnly):
     async def ack_tx(self, connection: object, message: Message) -> None:
         """See `Queen.ack_tx`."""
         popped, source = origin(message)
-        await sql.execute_async(connection, sql.ack(popped))
-        source.note_own_ack(popped, "sql")
+        while not source.note_sql_ack(popped, await sql.execute_async(connection, sql.ack(popped, source))):
+            pass
 
     configure = _in_thread(Queen.configure)
     set_timer = _in_thread(Queen.set_timer)

@@ -8,8 +8,8 @@ from time import monotonic
 from ._errors import HandlerTimeoutError, LeaseLostError, describe
 from ._gate import Entrants
 from ._json import decode
-from ._lease import Lease
-from ._message import Ack, Call, Message, OwnAck, Popped, ack_of, attempt_of
+from ._lease import NOT_COMMITTED, Lease
+from ._message import Ack, Call, Message, Popped, ack_of, attempt_of
 from ._outcome import GiveUp, RetryAfter, Unprocessable, outcome_of, unwrapped, validated
 from ._settings import Settings
 
@@ -50,14 +50,27 @@ class Claim:
     def text_of(self, popped: Popped) -> str:
         return self.lease.text_of(popped)
 
-    def note_own_ack(self, popped: Popped, state: OwnAck) -> None:
+    def note_own_ack(self, popped: Popped, committed: bool) -> None:
         self._own_ack = True
         if call := self.call:
             call.own_ack = True
-        if state == "sql":
-            self.lease.sql_acks[popped["partitionId"]] = popped["offset"]
-        if state == "committed":
+        if committed:
             self._committed = max(self._committed, [*map(id, self.messages)].index(id(popped)) + 1)
+
+    def earlier_xid(self) -> str | None:
+        offset, xid = self.lease.sql_acks.get(self.messages[0]["partitionId"], (0, None))
+        return xid if self.completed and offset <= self.messages[self.completed - 1]["offset"] else None
+
+    def note_sql_ack(self, popped: Popped, xid: str) -> bool:
+        """The next ack finds out whether this one has committed: a handler's here, or the consumer's in `AckWriter`."""
+        partition_id = popped["partitionId"]
+        if xid:
+            self.lease.sql_acks[partition_id] = popped["offset"], xid
+            self.note_own_ack(popped, False)
+        else:
+            offset, _ = self.lease.sql_acks.pop(partition_id)
+            self._settings.log("error", NOT_COMMITTED, partition_id=partition_id, offset=offset)
+        return bool(xid)
 
     def apply_state(self, state: str) -> None:
         """Applies what the broker says about the lease. A pause lets the running handler finish."""

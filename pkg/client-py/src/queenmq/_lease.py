@@ -15,6 +15,9 @@ from ._settings import Settings
 from ._transport import Response, Transport, check_results, retry_wait, route
 
 MAX_ACK_REQUESTS = 16
+NOT_COMMITTED = (
+    "a handler returned although its SQL transaction had not committed; returning completes its message anyway"
+)
 
 # How long a consumer remembers whether its queue has a retry delay, and how long it waits to find out.
 _OPTIONS_TTL = 10
@@ -32,8 +35,8 @@ class Lease:
         self.renew_at = granted + seconds / 3
         self.ended = threading.Event()
         """Set when no claim needs the lease any more."""
-        self.sql_acks: dict[str, int] = {}
-        """The last offset that a handler has acknowledged in an SQL transaction, by partition id."""
+        self.sql_acks: dict[str, tuple[int, str]] = {}
+        """The offset and the transaction of the last ack that a handler has made in SQL, by partition id."""
         self.reported_late = False
         self._failures = 0
 
@@ -105,13 +108,9 @@ class AckWriter:
             text = "a partition has halted" if result.get("halted") else "a message has become a dead letter"
             self._settings.log("error", text, transaction_id=ack["transactionId"], offset=ack["offset"])
         if result["success"]:
-            acked_in_sql = ack["status"] == "completed" and lease.sql_acks.get(ack["partitionId"]) == ack["offset"]
-            if acked_in_sql and not result.get("noop"):
-                text = (
-                    "a handler returned although its SQL transaction had not committed, "
-                    "so its message was completed without it"
-                )
-                self._settings.log("error", text, transaction_id=ack["transactionId"], offset=ack["offset"])
+            offset, _ = lease.sql_acks.get(ack["partitionId"], (None, ""))
+            if ack["status"] == "completed" and ack["offset"] == offset and not result.get("noop"):
+                self._settings.log("error", NOT_COMMITTED, partition_id=ack["partitionId"], offset=offset)
             return False
         # Earlier releases send no code, and give a failure of the database a detail.
         if result["code"] == "unavailable" if result.get("code") else result.get("detail"):

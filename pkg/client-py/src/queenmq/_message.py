@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from datetime import datetime
 from time import monotonic
-from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol
+from typing import TYPE_CHECKING, Any, Generic, Protocol
 
 from ._errors import InvalidInputError, QueenError
 from ._json import parse_time
@@ -24,7 +24,6 @@ else:
 Popped = dict[str, Any]
 """A message as a pop returns it."""
 Ack = dict[str, Any]
-OwnAck = Literal["sent", "committed", "sql"]
 
 
 def ack_of(popped: Popped, status: str) -> Ack:
@@ -54,8 +53,14 @@ class Source(Protocol):
 
     def text_of(self, popped: Popped) -> str: ...
 
-    def note_own_ack(self, popped: Popped, state: OwnAck) -> None:
-        """A handler acknowledges the message itself. The library never learns whether an `sql` transaction commits."""
+    def note_own_ack(self, popped: Popped, committed: bool) -> None:
+        """A handler acknowledges the message itself. `committed` is false until that is known to have succeeded."""
+
+    def earlier_xid(self) -> str | None:
+        """Returns the id of an earlier handler's SQL transaction, which should have committed."""
+
+    def note_sql_ack(self, popped: Popped, xid: str) -> bool:
+        """Takes the result of the statement of `ack_tx`, and returns false if that must run again."""
 
 
 handling: ContextVar[Source | None] = ContextVar("queenmq.handling", default=None)

@@ -122,8 +122,8 @@ class Queen:
         committed.
         """
         popped, source = origin(message)
-        sql.execute(connection, sql.ack(popped))
-        source.note_own_ack(popped, "sql")
+        while not source.note_sql_ack(popped, sql.execute(connection, sql.ack(popped, source))):
+            pass
 
     def configure(self, queue: str, **options: Unpack[QueueOptions]) -> QueueOptions:
         """Sets the given options of a queue, keeps the others, and returns them all. None restores a default."""

@@ -10,13 +10,15 @@ from typing import Any, NamedTuple
 
 from ._errors import ForbiddenError, InvalidInputError, LeaseLostError
 from ._json import encode
-from ._message import Popped
+from ._message import Popped, Source
 from ._outgoing import Outgoing
 
 # Every parameter is text, which all drivers pass in the same way.
 _SEND = """SELECT queen.send(?, ?::jsonb, ?, ?, ?::jsonb,
   COALESCE(clock_timestamp() + ?::bigint * interval '1 millisecond', ?::timestamptz))::text"""
-_ACK = "SELECT queen.ack(?::uuid, ?, ?, ?::bigint)::text"
+# It returns the id of its transaction, or does nothing and returns "" if that of the handler before has not committed.
+_ACK = """SELECT CASE WHEN pg_xact_status(?::xid8) <> 'committed' THEN ''
+  ELSE queen.ack(?::uuid, ?, ?, ?::bigint)::text || pg_current_xact_id() END"""
 
 
 class Statement(NamedTuple):
@@ -40,8 +42,9 @@ def send(message: Outgoing) -> Statement:
     return Statement(_SEND, values)
 
 
-def ack(popped: Popped) -> Statement:
-    return Statement(_ACK, [popped["partitionId"], popped["consumerGroup"], popped["leaseId"], str(popped["offset"])])
+def ack(popped: Popped, source: Source) -> Statement:
+    address = [popped["partitionId"], popped["consumerGroup"], popped["leaseId"], str(popped["offset"])]
+    return Statement(_ACK, [source.earlier_xid(), *address])
 
 
 def execute(connection: Any, statement: Statement) -> str:

@@ -97,7 +97,7 @@ class Transaction:
             return
         body = '{{"operations":[{}],"kv":[{}],"timers":[{}]}}'.format(*lists)
         for popped, source in self._acks:
-            source.note_own_ack(popped, "sent")
+            source.note_own_ack(popped, False)
         began = monotonic()
         try:
             self.result = self._send(body, repeat=False)
@@ -106,7 +106,7 @@ class Transaction:
                 raise
             self.result = self._repeat(body)
         for popped, source in self._acks:
-            source.note_own_ack(popped, "committed")
+            source.note_own_ack(popped, True)
 
     def _send(self, body: str, repeat: bool) -> TransactionResult:
         attempts = self._transport.max_attempts - repeat

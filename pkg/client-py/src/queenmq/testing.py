@@ -13,7 +13,7 @@ from typing import Any, Literal
 from . import _check as check
 from ._errors import InvalidInputError
 from ._json import decode
-from ._message import Call, Message, OwnAck, Popped
+from ._message import Call, Message, Popped
 from ._outcome import RetryAfter, outcome_of, unwrapped, validated, validator
 from ._outgoing import MESSAGE_OPTIONS, MessageOptions, _Data, prepare
 from ._recorder import AsyncRecorder, Recorded, Recorder
@@ -104,5 +104,11 @@ class _Sample:
     def text_of(self, popped: Popped) -> str:
         return self._text
 
-    def note_own_ack(self, popped: Popped, state: OwnAck) -> None:
+    def note_own_ack(self, popped: Popped, committed: bool) -> None:
         pass
+
+    def earlier_xid(self) -> None:
+        return None
+
+    def note_sql_ack(self, popped: Popped, xid: str) -> bool:
+        return True

@@ -266,6 +266,7 @@ func ackTx(r *run) {
 const notCommitted = "its SQL transaction had not committed"
 
 // In "failing", the consumer's ack of the committed message arrives while the lease lasts. In "p" the lease has ended.
+// In "forgets", a handler's ack follows the first rollback, and the consumer's the second.
 func forgottenCommit(r *run) {
 	r.database = r.DB.Application(r.t, harness.Tenant()).URL()
 	application, err := pgx.Connect(r.t.Context(), r.database)
@@ -273,20 +274,20 @@ func forgottenCommit(r *run) {
 	defer func() { _ = application.Close(r.t.Context()) }()
 	r.ok(application.Exec(r.t.Context(), `CREATE TABLE IF NOT EXISTS effects (id SERIAL, payload TEXT)`))
 	r.fill(2, "p", "failing")
-	r.fill(1, "forgets")
+	r.fill(4, "forgets")
 
 	w := r.start(func(c *call) step {
 		if c.Partition == "failing" && c.Offset == 1 {
 			return step{Op: opGiveUp}
 		}
 		assert.Equal(r.t, "begun", c.do(step{Op: opBegin, Queue: r.queue + "-out"}))
-		if c.Partition != "forgets" {
+		if c.Partition != "forgets" || c.Offset%2 == 0 {
 			assert.Equal(r.t, "committed", c.do(step{Op: opCommit}))
 		}
 		return complete(c)
 	}, consumer{})
 	r.awaitCommitted(1, "p", "failing")
-	r.awaitCommitted(0, "forgets")
+	r.awaitCommitted(3, "forgets")
 	w.stop()
-	require.Equal(r.t, 1, strings.Count(w.log.String(), notCommitted))
+	require.Equal(r.t, 2, strings.Count(w.log.String(), notCommitted))
 }
