@@ -16,11 +16,17 @@ import (
 // locked holds the cursor of a group in a transaction until it is released.
 func (b *bench) locked(pid uuid.UUID, group string) (release func()) {
 	b.t.Helper()
+	return b.holding(`SELECT FROM queen.log_consumers WHERE partition_id = $1 AND consumer_group = $2 FOR UPDATE`, pid, group)
+}
+
+// holding keeps the locks of a statement until they are released.
+func (b *bench) holding(statement string, args ...any) (release func()) {
+	b.t.Helper()
 	held, free, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	go func() {
 		done <- b.db.Do(context.Background(), "hold", func(ctx context.Context, conn *pgx.Conn) error {
 			return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-				_, err := tx.Exec(ctx, `SELECT FROM queen.log_consumers WHERE partition_id = $1 AND consumer_group = $2 FOR UPDATE`, pid, group)
+				_, err := tx.Exec(ctx, statement, args...)
 				close(held)
 				<-free
 				return err

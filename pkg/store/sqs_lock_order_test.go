@@ -88,6 +88,60 @@ func TestTheLockOrderHoldsForSQS(t *testing.T) {
 	require.Positive(t, s.claimed.Load())
 }
 
+func TestASendToAGroupWaitsForItsQueueWithoutALockOnItsPartition(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.exec(`ALTER FUNCTION queen.sqs_send_v1 RESET lock_timeout`)
+	q := b.sqsQueue("q", false, store.SQSRules{})
+	b.sendRows(q, "group", 1, 0)
+
+	release := b.holding(`SELECT FROM queen.queues FOR UPDATE`) // as a deletion does
+	var send errgroup.Group
+	send.Go(func() error {
+		_, _, err := b.store.SQSSend(t.Context(), q, store.SQSSend{SQSSegments: sqsSegments(1, "group")})
+		return err
+	})
+	b.waiting(1)
+	free := b.count(`SELECT count(*) FROM (SELECT FROM queen.log_partitions WHERE name = 'group' FOR UPDATE SKIP LOCKED) AS p`)
+	release()
+	require.NoError(t, send.Wait())
+	require.EqualValues(t, 1, free)
+}
+
+// A push locks the last open message of each group. That can wait despite SKIP LOCKED, if the message has changed since
+// the statement began.
+func TestTheLockOrderHoldsForAPushAndADeleteInTwoGroups(t *testing.T) {
+	t.Parallel()
+	for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
+		b := setup(t)
+		q := b.sqsQueue("q", true, store.SQSRules{})
+		var handles []store.SQSHandle
+		for _, group := range order {
+			b.queued(fresh("q", group, 1))
+			handles = append(handles, sqsHandles(b.receiveSQS(q, store.SQSRequest{Count: 1, Seconds: 600}).Messages[0]...)...)
+		}
+		slices.Reverse(handles)
+		b.exec(`ALTER FUNCTION queen.sqs_send_v1 RESET lock_timeout; ALTER FUNCTION queen.sqs_delete_v1 RESET lock_timeout;
+			CREATE FUNCTION queen.pause() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(7); RETURN NEW; END';
+			CREATE TRIGGER pause BEFORE INSERT ON queen.sqs_messages FOR EACH ROW EXECUTE FUNCTION queen.pause()`)
+
+		release := b.holding(`SELECT pg_advisory_xact_lock(7)`)
+		var both errgroup.Group
+		both.Go(func() error {
+			send := store.SQSSend{SQSSegments: sqsSegments(1, order...), Keys: []uuid.UUID{{1}, {2}}, IDs: make([]uuid.UUID, 2)}
+			_, _, err := b.store.SQSSend(t.Context(), q, send)
+			return err
+		})
+		b.waiting(1)
+		require.NoError(t, failure(b.store.SQSChange(t.Context(), q, handles, []int{500, 500})))
+		both.Go(func() error { return failure(b.store.SQSDelete(t.Context(), q, handles)) })
+		b.waiting(2)
+		release()
+		require.NoError(t, both.Wait())
+		require.Len(t, b.receiveSQS(q, store.SQSRequest{Count: 10}).Messages[0], 2)
+	}
+}
+
 // anySQS returns a random queue, or nil if it has just been deleted.
 func (s *swarm) anySQS(ctx context.Context) (q *store.SQSQueue, err error) {
 	name := s.queue()

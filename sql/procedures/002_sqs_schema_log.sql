@@ -13,6 +13,8 @@
 --
 -- In a FIFO queue, a row is blocked if its predecessor can be locked. A delete of that one then waits for this commit, and
 -- unblocks the row. If the row is left unblocked although an earlier message is open, a receive corrects that.
+--
+-- SKIP LOCKED can still wait for a delete while it follows a row's update chain, so both lock in the order of partition ids.
 CREATE OR REPLACE FUNCTION queen.sqs_pushed_v1(p_at INT[], p_queue_ids UUID[], p_pids UUID[], p_bases BIGINT[], p_ends BIGINT[], p_now TIMESTAMPTZ)
 RETURNS VOID
 LANGUAGE plpgsql
@@ -29,15 +31,16 @@ BEGIN
     FOR r IN
         WITH opened AS (
             INSERT INTO queen.sqs_messages AS n (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at, blocked, grouped)
-            SELECT p_queue_ids[i], p_pids[i], p_bases[i], p_ends[i], p_now, p_now, p_now + make_interval(secs => s.delay),
-                   s.fifo AND (SELECT 1 FROM queen.sqs_messages AS m WHERE m.partition_id = p_pids[i] AND m.last_offset = p_bases[i] - 1
-                               FOR KEY SHARE SKIP LOCKED) IS NOT NULL,
+            SELECT p_queue_ids[i], p_pids[i], p_bases[i], p_ends[i], p_now, p_now, p_now + make_interval(secs => s.delay), s.blocked,
                    NOT s.fifo AND (SELECT queen.sqs_is_group_v1(p.name) FROM queen.log_partitions AS p WHERE p.id = p_pids[i])
-            FROM (SELECT unnest(p_at) ORDER BY 1) AS u (i)
+            FROM (SELECT k FROM unnest(p_at) AS k ORDER BY p_pids[k]) AS u (i)
             CROSS JOIN LATERAL (
-                SELECT x.fifo, greatest(x.delay_seconds, (SELECT q.delayed_processing FROM queen.queues AS q WHERE q.id = x.queue_id)) AS delay
+                SELECT x.fifo, greatest(x.delay_seconds, (SELECT q.delayed_processing FROM queen.queues AS q WHERE q.id = x.queue_id)) AS delay,
+                       x.fifo AND (SELECT 1 FROM queen.sqs_messages AS m WHERE m.partition_id = p_pids[i] AND m.last_offset = p_bases[i] - 1
+                                   FOR KEY SHARE SKIP LOCKED) IS NOT NULL AS blocked
                 FROM queen.sqs_queues AS x WHERE x.queue_id = p_queue_ids[i] OFFSET 0) AS s
             WHERE p_bases[i] IS NOT NULL
+            ORDER BY i
             RETURNING n.queue_id, n.visible_at, (n.last_offset - n.first_offset + 1)::INT AS size
         )
         SELECT o.queue_id, o.visible_at, sum(o.size) AS n FROM opened AS o GROUP BY 1, 2

@@ -7,7 +7,7 @@
 --
 -- r_ready says that a message has become receivable. Requests share a call, so it waits only briefly for a lock.
 --
--- Locks: cursors, then open messages (002_sqs_schema_log.sql).
+-- Locks: cursors, then open messages, which a delete takes by partition id (002_sqs_schema_log.sql).
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Deletes messages. One that is gone counts as deleted. In a standard queue, any handle of a message will do.
@@ -29,7 +29,7 @@ DECLARE
     v_deleted UUID[];
 BEGIN
     SELECT array_agg(CASE WHEN m.late THEN 'expired' END ORDER BY i), array_agg(m.place) FILTER (WHERE NOT m.late) INTO r_results, v_rows
-    FROM (SELECT generate_subscripts(p_pids, 1)) AS u (i)
+    FROM (SELECT generate_subscripts(p_pids, 1), unnest(p_pids) ORDER BY 2, 1) AS u (i, pid)
     LEFT JOIN LATERAL (
         SELECT x.ctid AS place, q.fifo AND (x.receive_count <> p_counts[i] OR x.visible_at <= v_now OR x.token < 0) AS late FROM queen.sqs_messages AS x
         WHERE x.partition_id = p_pids[i] AND x.last_offset = p_offsets[i] AND abs(x.token) = p_tokens[i] AND (x.queue_id = p_queue_id) IS TRUE

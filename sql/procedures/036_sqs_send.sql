@@ -1,11 +1,14 @@
 -- Sending to an SQS queue. A call stores one segment in each of some distinct partitions: p_partitions to p_blobs have
 -- one element per segment, and the later arrays one per message, in the order of the segments.
 --
--- Locks: the queue row FOR KEY SHARE if a partition is missing, those of 003_log_push.sql, then rows of sqs_dedup by key.
+-- Locks: the queue row FOR KEY SHARE if a partition is missing or a message group, those of 003_log_push.sql, then rows of sqs_dedup by key.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the ids of partitions, and NULL for those that a push will create. It then locks the queue, so that the push
 -- cannot create a deleted queue again.
+--
+-- It also locks the queue for a message group. sqs_push_v1 updates that partition a second time, which rechecks the
+-- foreign key and would lock the queue after the partition (invariant lock-order).
 CREATE OR REPLACE FUNCTION queen.sqs_partition_ids_v1(p_tenant UUID, p_queue_id UUID, p_partitions TEXT[])
 RETURNS UUID[]
 LANGUAGE plpgsql
@@ -13,7 +16,7 @@ AS $$
 DECLARE
     v_pids UUID[] := ARRAY(SELECT (SELECT p.id FROM queen.log_partition_named_v1(p_queue_id, u.name) AS p) FROM (SELECT unnest(p_partitions)) AS u (name));
 BEGIN
-    IF array_position(v_pids, NULL) IS NOT NULL THEN
+    IF array_position(v_pids, NULL) IS NOT NULL OR EXISTS (SELECT FROM unnest(p_partitions) AS u (name) WHERE queen.sqs_is_group_v1(u.name)) THEN
         PERFORM FROM queen.queues AS q WHERE q.id = p_queue_id FOR KEY SHARE;
         PERFORM queen.sqs_require_active_queue_v1(p_tenant, p_queue_id, NULL);
     END IF;

@@ -28,8 +28,8 @@ DECLARE
 BEGIN
     PERFORM queen.log_lock_partitions_v1(v_targets, NULL);
     v_locked := queen.sqs_lock_cursors_v1(p_source, p_pids);
-    SELECT array_agg(i) FILTER (WHERE m.place IS NULL), array_agg(m.place), array_agg(m.first_received_at ORDER BY i) INTO r_changed, v_rows, v_first
-    FROM generate_subscripts(p_pids, 1) AS i
+    SELECT array_agg(i ORDER BY i) FILTER (WHERE m.place IS NULL), array_agg(m.place), array_agg(m.first_received_at ORDER BY i) INTO r_changed, v_rows, v_first
+    FROM (SELECT generate_subscripts(p_pids, 1), unnest(p_pids) ORDER BY 2, 1) AS u (i, pid)
     LEFT JOIN LATERAL (
         SELECT x.ctid AS place, x.first_received_at FROM queen.sqs_messages AS x
         WHERE x.partition_id = p_pids[i] AND x.last_offset = p_offsets[i] AND x.token = p_tokens[i] AND x.receive_count = p_counts[i]
