@@ -26,7 +26,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20270104050532-e8a926ee7735 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20270104060542-0c9567734a9b // indirect
 )
 
 require (
