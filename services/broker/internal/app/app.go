@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -76,7 +77,10 @@ type App struct {
 	schemaErr atomic.Pointer[error] // set while the schema is too new for this build
 	started   chan struct{}         // closed once it serves
 	buffering chan struct{}         // closed if it is to serve before it has reached the database
-	prepared  int64                 // the changes of the database that watchSchema has dealt with
+
+	// watching is held by watchSchema, so that an earlier read of the schema cannot replace a later one.
+	watching sync.Mutex
+	prepared int64 // the changes of the database that watchSchema has dealt with
 }
 
 // New assembles a broker. Nothing is connected or bound yet.

@@ -46,6 +46,8 @@ func (a *App) installQueueDefaults(ctx context.Context) error {
 // of the startup after a change of the database, which may now be a copy. It installs no schema into
 // an empty database, where a restore may be about to run.
 func (a *App) watchSchema(ctx context.Context) error {
+	a.watching.Lock()
+	defer a.watching.Unlock()
 	changes := a.db.Changes()
 	err := a.db.Usable(ctx)
 	switch {
