@@ -51,6 +51,8 @@ type Consumer struct {
 	allBusyAt atomic.Pointer[time.Time]
 	// limit is set when a partition is handed back after its time slice.
 	limit atomic.Pointer[batchLimit]
+	// rateLimited reports that the last messages counted against a rate limit.
+	rateLimited atomic.Bool
 	// unchecked reports that the last check of leases was rejected.
 	unchecked atomic.Bool
 	// gate lets a suspect run alone, and isolating is the time that this has taken so far.

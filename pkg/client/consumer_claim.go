@@ -35,6 +35,7 @@ type claim struct {
 	touched    bool // an ack has been sent, by the consumer or by a handler
 	singly     bool // a batch handler gets one message at a time
 	isolated   bool // the claim is a suspect that runs alone
+	late       bool // it got its handler too late for a rate limit
 }
 
 // lose ends a claim whose lease has ended, and reports whether that cancelled it. A handler's own
@@ -67,7 +68,10 @@ func (p *claim) handBack() []Ack { return p.afterProgress(p.messages[p.completed
 func (c *Consumer) process(p *claim) []Ack {
 	p.sliceBegan, p.writtenAt = time.Now(), time.Now()
 	for p.completed < len(p.messages) {
-		if p.completed > 0 && c.sliceEnded(p.sliceBegan) {
+		if p.late {
+			return p.handBack()
+		}
+		if p.completed > 0 && (!p.singly && p.lease.tooLate() || c.sliceEnded(p.sliceBegan)) {
 			c.limitBatches(p.completed)
 			return p.handBack()
 		}

@@ -17,6 +17,8 @@ type lease struct {
 	id       string
 	claims   []*claim
 	received time.Time
+	// rateLimited is set if its messages count against a rate limit.
+	rateLimited bool
 	// results receives the acks of each claim when it ends, and has room for all of them.
 	results chan []Ack
 	// written is called when the acks have been sent. Only a suspect sets it, which is alone in its lease.
@@ -29,7 +31,7 @@ type lease struct {
 type leaseKey struct{}
 
 func (c *Consumer) newLease(handlers context.Context, batch *Batch, expires time.Time) *lease {
-	l := &lease{id: batch.LeaseID, received: time.Now()}
+	l := &lease{id: batch.LeaseID, received: time.Now(), rateLimited: batch.RateLimited}
 	l.expires.Store(&expires)
 	handlers = context.WithValue(handlers, leaseKey{}, l)
 	byPartition := map[string]*claim{}

@@ -69,6 +69,7 @@ func (c *Consumer) accept(run contexts, batch *Batch, sent time.Time) {
 	if len(batch.Messages) == 0 {
 		return
 	}
+	c.rateLimited.Store(batch.RateLimited)
 	select {
 	case c.busy <- struct{}{}:
 	default:
@@ -123,6 +124,7 @@ func (c *Consumer) register(claims []*claim) (ready []*claim) {
 func (c *Consumer) acquireHandler(p *claim) bool {
 	select {
 	case c.handlerSlots <- struct{}{}:
+		p.late = p.lease.tooLate() && !p.messages[0].Suspect // a suspect has to wait for the others anyway
 		return true
 	case <-c.stopping.Done():
 	case <-p.ctx.Done():

@@ -5,6 +5,13 @@ import "time"
 // minLimitedBatch is the least that limitBatches leaves of a pop, so that it can still take several partitions.
 const minLimitedBatch = 16
 
+// beginWithin is how long after its pop a message that counts against a rate limit may begin. The limit spaces the
+// deliveries, so messages that waited longer would begin together.
+const beginWithin = 100 * time.Millisecond
+
+// tooLate reports whether the messages of a lease that have not begun must be handed back for that reason.
+func (l *lease) tooLate() bool { return l.rateLimited && time.Since(l.received) > beginWithin }
+
 // batchLimit lowers the size of pops for a while.
 type batchLimit struct {
 	messages int
@@ -38,6 +45,9 @@ func (c *Consumer) nextPop() PopOptions {
 	options := c.options
 	if limit := c.limit.Load(); limit != nil && time.Now().Before(limit.until) {
 		options.Batch = min(options.Batch, limit.messages)
+	}
+	if c.rateLimited.Load() { // further partitions would be handed back
+		options.Partitions = max(min(options.Partitions, cap(c.handlerSlots)-len(c.handlerSlots)), 1)
 	}
 	return options
 }

@@ -45,6 +45,8 @@ type Group struct {
 	Consumers string `json:"consumers"`
 	// LastPollAt is zero if the group has not polled for a week.
 	LastPollAt time.Time `json:"lastPollAt"`
+	// Limits are zero if the group has no rate limits.
+	Limits Limits `json:"limits,omitzero"`
 }
 
 // GroupFilter selects and orders groups. The zero value lists all, the worst first.

@@ -57,6 +57,8 @@ type Batch struct {
 	// [PopOptions.Conflation] contradicts the group's stored setting, which was applied.
 	Conflation         bool `json:"conflation"`
 	ConflationConflict bool `json:"conflationConflict"`
+	// RateLimited reports that the messages count against the group's [Limits].
+	RateLimited bool `json:"rateLimited"`
 	// Paused reports that pop maintenance is on. The broker says so only in a pop with conflation.
 	Paused bool `json:"paused"`
 	// Autopilot holds the limits of the pop if the broker chose one of them, and is nil otherwise.

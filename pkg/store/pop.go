@@ -50,6 +50,7 @@ func (s *Store) pop(ctx context.Context, name string, in popScope, p Pop, call s
 		return resp, fmt.Errorf("%s: %w: %w", name, errUnreadable, err)
 	}
 	resp.meta.reportGivenUp(p.GivenUp)
+	reportLimit(ctx, resp.meta.limit())
 	if p.Began != nil {
 		*p.Began = began
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// StateHeld is the state of a candidate that waits for a retry, is halted or is paused. Its Delayed
+// StateHeld is the state of a candidate that waits for a retry or a rate limit, is halted or is paused. Its Delayed
 // is the time left, or 0 if the hold has no end.
 const StateHeld = "held"
 
@@ -34,6 +34,7 @@ func (s *Store) PopList(ctx context.Context, queue string, partitions []string, 
 	if c := p.Conflation; c != nil {
 		c.Any, c.All = report.Conflation, report.Conflation
 	}
+	reportLimit(ctx, report.limit())
 	return report.result(call.partitions, call.served), nil
 }
 
@@ -51,6 +52,16 @@ type listReport struct {
 	Conflation bool               `json:"conflation"`
 	Skipped    []skippedCandidate `json:"skipped"`
 	GivenUp    []GivenUp          `json:"givenUp"`
+	// These come from log_limit_report_v1.
+	RateLimited bool   `json:"rateLimited"`
+	GroupWaitUs *int64 `json:"groupWaitUs"`
+}
+
+func (r *listReport) limit() popLimit {
+	if r.GroupWaitUs == nil {
+		return popLimit{Limited: r.RateLimited}
+	}
+	return popLimit{Limited: true, Shared: true, Wait: time.Duration(*r.GroupWaitUs) * time.Microsecond}
 }
 
 // skippedCandidate is a row of log_claim_skipped_v1.

@@ -25,6 +25,7 @@ type popMeta struct {
 		Partition       string    `json:"partition"`
 		PartitionID     uuid.UUID `json:"partitionId"`
 		DeliveryAttempt int       `json:"deliveryAttempt"`
+		RateLimited     bool      `json:"rateLimited"`
 		Segments        []struct {
 			Seq       int64  `json:"seq"`
 			StartOff  int    `json:"startOff"`
@@ -44,6 +45,13 @@ type popMeta struct {
 
 func (m *popMeta) miss() PopMiss {
 	return PopMiss{Contended: m.Contended, Unregistered: m.Unregistered, Due: time.Duration(m.DueUs) * time.Microsecond}
+}
+
+func (m *popMeta) limit() (l popLimit) {
+	for i := range m.Partitions {
+		l.Limited = l.Limited || m.Partitions[i].RateLimited
+	}
+	return l
 }
 
 func (m *popMeta) reportGivenUp(to *[]GivenUp) {

@@ -1,5 +1,5 @@
--- The state that holds a partition back from a consumer group: a retry delay, a halt or a pause. Such
--- a partition is "held". Also the queue options that lead to a delay or a halt.
+-- The state that holds a partition back from a consumer group: a retry delay, a halt, a pause or a rate limit.
+-- Such a partition is "held". Also the queue options that lead to a delay or a halt.
 --
 -- Locks: none on an up-to-date database. An upgrade adds each missing column in its own transaction,
 -- which takes ACCESS EXCLUSIVE and changes only the catalogue, and builds each index under SHARE.
@@ -14,7 +14,7 @@ ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS retry_max_delay INTEGER NOT NU
 ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS max_deliveries INTEGER NOT NULL DEFAULT 0;
 ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS on_exhausted TEXT NOT NULL DEFAULT 'dlq';
 
--- TRUE while the queue may have rows in log_pauses. It spares the claims of other queues the lookup.
+-- TRUE while the queue may have rows in log_pauses or log_limits. It spares the claims of other queues the lookups.
 ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS has_pauses BOOLEAN NOT NULL DEFAULT FALSE;
 
 -- The partition waits until this time. The next claim clears it.
@@ -83,7 +83,8 @@ RETURNS TIMESTAMPTZ
 LANGUAGE sql STABLE
 AS $$
     SELECT CASE WHEN c.halted_offset IS NOT NULL THEN 'infinity'
-                WHEN p_has_pauses THEN GREATEST(c.retry_at, queen.log_paused_until_v1(p_queue_id, p_group, p_partition))
+                WHEN p_has_pauses THEN GREATEST(
+                    c.retry_at, queen.log_paused_until_v1(p_queue_id, p_group, p_partition), queen.log_limited_until_v1(p_queue_id, p_group, c.limited_until))
                 ELSE c.retry_at END
 $$;
 

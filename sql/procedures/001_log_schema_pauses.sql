@@ -1,13 +1,13 @@
--- Deleting pauses, and keeping queues.has_pauses in step with them.
+-- Deleting pauses, and keeping queues.has_pauses in step with them and with rate limits.
 --
--- The flag must be TRUE whenever the queue has a pause; a flag that stays TRUE only costs lookups.
--- Whoever inserts a pause or clears the flag holds the queue row FOR NO KEY UPDATE.
+-- The flag must be TRUE whenever the queue has a pause or a limit; a flag that stays TRUE only costs lookups.
+-- Whoever inserts either or clears the flag holds the queue row FOR NO KEY UPDATE.
 --
 -- Locks: pause rows, after every other lock that the transaction waits for, and then the queue row
 -- with SKIP LOCKED. A flag that is skipped is cleared later by log_purge_pauses_v1.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Clears has_pauses if the queue has no pause left.
+-- Clears has_pauses if the queue has no pause and no limit left.
 CREATE OR REPLACE FUNCTION queen.log_clear_has_pauses_v1(p_queue_id UUID)
 RETURNS VOID
 LANGUAGE plpgsql VOLATILE
@@ -17,7 +17,8 @@ BEGIN
     -- A second statement, so that it sees the pause of the lock's previous holder.
     IF FOUND THEN
         UPDATE queen.queues AS q SET has_pauses = FALSE
-        WHERE q.id = p_queue_id AND NOT EXISTS (SELECT FROM queen.log_pauses AS z WHERE z.queue_id = p_queue_id);
+        WHERE q.id = p_queue_id AND NOT EXISTS (SELECT FROM queen.log_pauses AS z WHERE z.queue_id = p_queue_id)
+          AND NOT EXISTS (SELECT FROM queen.log_limits AS l WHERE l.queue_id = p_queue_id);
     END IF;
 END
 $$;
@@ -45,7 +46,8 @@ BEGIN
     GET DIAGNOSTICS v_deleted = ROW_COUNT;
     PERFORM queen.log_clear_has_pauses_v1(q.id)
     FROM queen.queues AS q
-    WHERE q.has_pauses AND NOT EXISTS (SELECT FROM queen.log_pauses AS z WHERE z.queue_id = q.id);
+    WHERE q.has_pauses AND NOT EXISTS (SELECT FROM queen.log_pauses AS z WHERE z.queue_id = q.id)
+      AND NOT EXISTS (SELECT FROM queen.log_limits AS l WHERE l.queue_id = q.id);
     RETURN v_deleted;
 END
 $$;

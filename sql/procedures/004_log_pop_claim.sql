@@ -10,7 +10,7 @@
 -- autoAck claim that could not be delivered into a lease.
 --
 -- Locks: log_consumers rows FOR UPDATE SKIP LOCKED in the order of the candidates, and the locks of
--- log_first_contact_v1 and log_check_deliveries_v1. A claim never waits, so any order is safe.
+-- log_first_contact_v1, log_check_deliveries_v1 and log_allowance_v1. A claim never waits, so any order is safe.
 --
 -- Re-applying is safe: CREATE OR REPLACE only.
 
@@ -84,11 +84,11 @@ AS $$
 $$;
 
 -- Leases the batches of a claim, or commits them under autoAck, and returns their number. The arrays up to
--- p_conflated are indexed by candidate, and the next two by request. The cursors are locked, so they keep their
+-- p_limited are indexed by candidate, and the next two by request. The cursors are locked, so they keep their
 -- ctids. p_apart means that each batch has a response of its own.
-CREATE OR REPLACE FUNCTION queen.log_claim_lease_v1(
+CREATE OR REPLACE FUNCTION queen.log_claim_lease_v2(
     p_cursors TID[], p_first BIGINT[], p_last BIGINT[], p_taken INTEGER[], p_attempt INTEGER[], p_queue_seconds INTEGER[], p_conflated BOOLEAN[],
-    p_workers TEXT[], p_seconds INTEGER[], p_apart BOOLEAN, p_auto_ack BOOLEAN, p_now TIMESTAMPTZ)
+    p_limited TIMESTAMPTZ[], p_workers TEXT[], p_seconds INTEGER[], p_apart BOOLEAN, p_auto_ack BOOLEAN, p_now TIMESTAMPTZ)
 RETURNS INTEGER
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -101,7 +101,7 @@ BEGIN
         SET committed = p_last[i], total_consumed = c.total_consumed + p_taken[i],
             worker_id = NULL, batch_end = NULL, lease_acquired_at = NULL, lease_expires_at = NULL,
             retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = NULL, alone = NULL,
-            superseded = queen.log_supersede_v1(c.superseded, c.worker_id)
+            superseded = queen.log_supersede_v1(c.superseded, c.worker_id), limited_until = p_limited[i]
         FROM (SELECT generate_subscripts(p_cursors, 1)) AS u (i)
         WHERE c.ctid = p_cursors[i];
     ELSE
@@ -114,7 +114,7 @@ BEGIN
             first_expiry_at = CASE WHEN p_attempt[i] > 1 THEN COALESCE(c.first_expiry_at, c.lease_expires_at) END,
             retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = p_conflated[i],
             alone = p_apart AND p_taken[i] = 1 AND NOT queen.log_concurrent_lease_v1(p_workers[LEAST(i, v_requests)]),
-            superseded = queen.log_supersede_v1(c.superseded, c.worker_id)
+            superseded = queen.log_supersede_v1(c.superseded, c.worker_id), limited_until = p_limited[i]
         FROM (SELECT generate_subscripts(p_cursors, 1)) AS u (i)
         WHERE c.ctid = p_cursors[i];
     END IF;
@@ -137,8 +137,10 @@ $$;
 -- With p_conflate, a group that conflates gets only the newest visible message of each partition. A
 -- partition that maxDeliveries suspects delivers one message, and is the only one in its request.
 --
+-- Rate limits shorten the batches. The claim ends at the first candidate for which the group's own limit allows nothing.
+--
 -- Each row is a slice of a segment, in the order of delivery; r_ord is the position of its candidate, and r_history
--- comes from log_claim_history_v1. If candidates were skipped, a final row follows whose r_pid is NULL and whose r_ord is
+-- comes from log_claim_history_v1, plus rateLimited if the group has a limit. If candidates were skipped, a final row follows whose r_pid is NULL and whose r_ord is
 -- the position of the last candidate that was examined. Its r_given_up lists the partitions whose next
 -- message is given up and needs its dead letter, or is NULL.
 --
@@ -178,6 +180,7 @@ DECLARE
     v_contacted INTEGER; -- first contact has been tried up to this candidate
     v_given_up  UUID[];
     v_missing   TEXT; -- a key that the session lacks
+    v_spent     JSONB; -- the messages taken under a limit of the group, by queue id
     -- The current request: what is left of its budgets, and whether it has no message yet.
     v_left      INTEGER := GREATEST(p_budgets[1], 1);
     v_bytes     BIGINT := GREATEST(p_max_bytes[1], 1);
@@ -195,6 +198,8 @@ DECLARE
     v_only_for  TEXT;
     v_size      BIGINT;
     v_cost      BIGINT;
+    v_for_group INTEGER; -- what the limit of the group allows
+    v_allowed   INTEGER; -- what both limits allow
     -- The number of batches, and each batch at the position of its candidate.
     v_n         INTEGER := 0;
     v_written   INTEGER;
@@ -205,6 +210,7 @@ DECLARE
     b_attempt   INTEGER[];
     b_seconds   INTEGER[];
     b_conflated BOOLEAN[];
+    b_limited   TIMESTAMPTZ[];
 BEGIN
     LOOP
         -- 1. Lock the next candidate.
@@ -219,6 +225,7 @@ BEGIN
         IF v_queue_id IS DISTINCT FROM p_queue.id AND v_cursor IS NOT NULL THEN -- never with p_names, which refer to p_queue
             SELECT * INTO p_queue FROM queen.queues AS q WHERE q.id = v_queue_id;
             v_active := queen.require_active_tenant_v1(p_queue.tenant_id);
+            v_allowed := NULL;
         END IF;
 
         -- 2. Apply the rare rules.
@@ -253,6 +260,18 @@ BEGIN
                 r_history := queen.log_claim_history_v1(r_pid, p_group, v_action = 'alone', CASE WHEN v_conflated THEN v_first END);
             END IF;
         END IF;
+        IF p_queue.has_pauses THEN
+            SELECT a.r_group - COALESCE((v_spent ->> p_queue.id::text)::int, 0), a.r_partition INTO v_for_group, v_allowed
+            FROM queen.log_allowance_v1(p_queue.id, r_pid, p_group) AS a;
+            IF v_for_group <= 0 THEN
+                v_until := GREATEST(r_ord - 1, 1); -- a broker needs the state of one candidate
+                EXIT;
+            END IF;
+            v_allowed := LEAST(v_allowed, v_for_group);
+            IF v_allowed IS NOT NULL THEN
+                r_history := COALESCE(r_history, '{}') || '{"rateLimited": true}';
+            END IF;
+        END IF;
 
         -- 3. Take slices up to the first segment that is hidden, too large or for another group (invariant delay-is-a-prefix).
         LOOP
@@ -264,7 +283,7 @@ BEGIN
                 END IF;
             END IF;
             r_start_idx := GREATEST(v_first - r_base, 0);
-            r_take := LEAST(r_msg_count - r_start_idx, v_left);
+            r_take := LEAST(r_msg_count - r_start_idx, v_left, v_allowed - COALESCE(b_taken[r_ord], 0));
             -- SQL cannot decode a segment, so all its messages count as equally large.
             v_size := LEAST(queen.log_blob_size(r_blob), 2147483647);
             v_cost := v_size * r_take / r_msg_count;
@@ -278,7 +297,7 @@ BEGIN
             v_left := v_left - r_take;
             b_taken[r_ord] := COALESCE(b_taken[r_ord], 0) + r_take;
             b_last[r_ord] := r_base + r_start_idx + r_take - 1;
-            EXIT WHEN b_last[r_ord] >= r_last_offset OR v_left = 0 OR v_bytes <= 0;
+            EXIT WHEN b_last[r_ord] >= r_last_offset OR v_left = 0 OR v_bytes <= 0 OR b_taken[r_ord] = v_allowed;
             v_segments := COALESCE(v_segments, queen.log_claim_segments_v1(r_pid, b_last[r_ord], r_last_offset));
             FETCH v_segments INTO r_base, r_msg_count, r_created_at, v_clock_at, v_key_id, r_blob, v_only_for;
             EXIT WHEN NOT FOUND OR v_only_for <> p_group OR v_conflated;
@@ -295,6 +314,12 @@ BEGIN
             b_first[r_ord] := v_first;
             b_attempt[r_ord] := r_attempt;
             b_seconds[r_ord] := p_queue.lease_time;
+            IF v_allowed IS NOT NULL THEN
+                b_limited[r_ord] := queen.log_partition_spent_v1(p_queue.id, r_pid, p_group, b_taken[r_ord]);
+                IF v_for_group IS NOT NULL THEN
+                    v_spent := COALESCE(v_spent, '{}') || jsonb_build_object(p_queue.id, COALESCE((v_spent ->> p_queue.id::text)::int, 0) + b_taken[r_ord]);
+                END IF;
+            END IF;
         END IF;
         IF NOT (v_fused OR v_empty) AND (v_left = 0 OR v_bytes <= 0 OR v_n = p_max_partitions) THEN
             v_until := array_upper(b_cursor, 1);
@@ -304,9 +329,12 @@ BEGIN
     CLOSE v_scan;
 
     IF v_n > 0 THEN
-        v_written := queen.log_claim_lease_v1(b_cursor, b_first, b_last, b_taken, b_attempt, b_seconds, b_conflated,
+        v_written := queen.log_claim_lease_v2(b_cursor, b_first, b_last, b_taken, b_attempt, b_seconds, b_conflated, b_limited,
             p_workers, p_lease_seconds, v_fused OR v_n = 1, p_auto_ack, v_now);
         ASSERT v_written = v_n, 'QPOP a locked cursor has moved';
+        IF v_spent IS NOT NULL THEN
+            PERFORM queen.log_spend_v1(p_group, v_spent);
+        END IF;
     ELSIF v_missing IS NOT NULL THEN
         PERFORM queen.require_key_v1(v_missing);
     END IF;

@@ -28,7 +28,7 @@ $$;
 --   empty    there is no offset beyond the cursor, or no such partition
 --   leased   a worker has leased the partition until r_until
 --   delayed  the queue delays the next message for r_delay_us microseconds
---   held     the partition waits, is halted or is paused, for r_delay_us or, if that is NULL, without an end
+--   held     the partition waits, is halted, paused or at a limit, for r_delay_us or, if that is NULL, without an end
 --   locked   it could be claimed, so another transaction had locked the cursor
 -- For the last three, r_until is the time at which the caller should try again, if there is one.
 --

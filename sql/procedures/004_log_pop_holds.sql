@@ -14,22 +14,21 @@ ALTER TABLE queen.consumer_watermarks ADD COLUMN IF NOT EXISTS unheld_until TIME
 CREATE INDEX IF NOT EXISTS idx_log_pauses_until ON queen.log_pauses (queue_id, consumer_group, paused_until);
 
 -- Describes the pauses of a group in a queue at p_now, so that a scan need not look them up for each
--- partition. r_until is the end of the pause of the whole queue, or NULL. r_some is TRUE if any pause
--- is in force, and is the scan's p_has_pauses for log_held_until_v1. The function is inlined into
--- lateral joins.
+-- partition. r_until is the end of the pause of the whole queue or of the wait for the group's rate limit, or NULL.
+-- r_some is TRUE if the group has any pause or limit, and is the scan's p_has_pauses for log_held_until_v1. The function
+-- is inlined into lateral joins.
 CREATE OR REPLACE FUNCTION queen.log_pauses_of_v1(p_queue_id UUID, p_has_pauses BOOLEAN, p_group TEXT, p_now TIMESTAMPTZ)
 RETURNS TABLE (r_until TIMESTAMPTZ, r_some BOOLEAN)
 LANGUAGE sql STABLE
 AS $$
-    SELECT CASE WHEN p_has_pauses THEN NULLIF(GREATEST(queen.log_paused_until_v1(p_queue_id, p_group, NULL), p_now), p_now) END,
-           CASE WHEN p_has_pauses THEN EXISTS (
-               SELECT FROM queen.log_pauses AS z WHERE z.queue_id = p_queue_id AND z.consumer_group = p_group AND z.paused_until > p_now)
-           ELSE FALSE END
+    SELECT CASE WHEN p_has_pauses THEN NULLIF(GREATEST(
+               queen.log_paused_until_v1(p_queue_id, p_group, NULL), queen.log_limited_until_v1(p_queue_id, p_group, NULL), p_now), p_now) END,
+           CASE WHEN p_has_pauses THEN queen.log_paused_or_limited_v1(p_queue_id, p_group) ELSE FALSE END
     OFFSET 0
 $$;
 
 -- Returns what a search of one queue at p_now needs: the watermark from which it reads, the time of the
--- last empty scan, and its p_has_pauses for log_held_until_v1. There is no row while the group is paused
+-- last empty scan, and its p_has_pauses for log_held_until_v1. There is no row while the group is held
 -- in the whole queue. The function is inlined into lateral joins.
 CREATE OR REPLACE FUNCTION queen.log_search_scope_v1(p_queue_id UUID, p_has_pauses BOOLEAN, p_group TEXT, p_now TIMESTAMPTZ)
 RETURNS TABLE (r_since TIMESTAMPTZ, r_verified TIMESTAMPTZ, r_pauses BOOLEAN)
@@ -81,7 +80,37 @@ AS $$
                 THEN GREATEST((1e6 * extract(epoch FROM LEAST(p_at, p_now + interval '1 year') - clock_timestamp()))::bigint, 1) END
 $$;
 
--- Returns the microseconds until the first wait or pause of a group in these queues ends, or NULL if
+-- Returns the first time after p_now at which a rate limit of a group lets it go on in one of these queues. The limits of
+-- partitions have no index, so this reads the partitions that a search reads.
+CREATE OR REPLACE FUNCTION queen.log_next_allowance_v1(p_queue_ids UUID[], p_group TEXT, p_now TIMESTAMPTZ)
+RETURNS TIMESTAMPTZ
+LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_custom_plan
+SET enable_seqscan = on
+SET jit = off
+AS $$
+DECLARE
+    l      queen.log_limits;
+    v_next TIMESTAMPTZ;
+BEGIN
+    FOR l IN SELECT * FROM queen.log_limits AS x WHERE x.queue_id = ANY (p_queue_ids) AND x.consumer_group = p_group LOOP
+        IF l.rate IS NOT NULL AND l.limited_until > p_now THEN
+            v_next := LEAST(v_next, l.limited_until);
+        END IF;
+        IF l.partition_rate IS NOT NULL THEN
+            SELECT LEAST(v_next, min(c.limited_until)) INTO v_next
+            FROM queen.log_search_scope_v1(l.queue_id, TRUE, p_group, p_now) AS s
+            JOIN queen.log_partitions AS p
+              ON p.queue_id = l.queue_id AND queen.log_written_since_v1(p.last_write_at, p.written_at, s.r_since - interval '2 minutes')
+            JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+            WHERE p.last_offset > c.committed AND c.limited_until > p_now;
+        END IF;
+    END LOOP;
+    RETURN v_next;
+END
+$$;
+
+-- Returns the microseconds until the first hold of a group in these queues ends, or NULL if
 -- none ends within three seconds of p_now. That is longer than the interval between two probes. The
 -- limit matters because idx_log_consumers_waiting also lists the group's waits in other queues.
 CREATE OR REPLACE FUNCTION queen.log_next_hold_end_v1(p_queue_ids UUID[], p_group TEXT, p_now TIMESTAMPTZ)
@@ -103,6 +132,9 @@ BEGIN
          ORDER BY c.retry_at LIMIT 1),
         (SELECT min(z.paused_until) FROM queen.log_pauses AS z
          WHERE z.queue_id = ANY (p_queue_ids) AND z.consumer_group = p_group AND z.paused_until > p_now AND z.paused_until <= v_limit));
+    IF EXISTS (SELECT FROM queen.log_limits AS l WHERE l.queue_id = ANY (p_queue_ids) AND l.consumer_group = p_group) THEN
+        v_end := NULLIF(LEAST(v_end, queen.log_next_allowance_v1(p_queue_ids, p_group, p_now), v_limit), v_limit);
+    END IF;
     RETURN queen.log_wait_us_v1(v_end, p_now);
 END
 $$;

@@ -32,7 +32,7 @@ $$;
 
 -- Claims from candidates of the broker's hot list, and returns the slices of log_claim_v2, whose parameters it
 -- has up to p_sub_from. It creates no queue, registers no group and moves no watermark. If there is something
--- to report, a final row has only r_report (see log_pop_report_v1). The r_report of a slice is its r_history.
+-- to report, a final row has only r_report (see log_pop_report_v1 and log_limit_report_v1). The r_report of a slice is its r_history.
 --
 -- p_pids is NULL, or has an element for each of p_partitions: its id if the broker knows that, else NULL.
 --
@@ -131,9 +131,12 @@ BEGIN
     IF p_max_stored > 0 AND v_stored > p_max_stored THEN
         PERFORM queen.log_pop_reject_v1(v_stored);
     END IF;
-    IF NOT p_fused AND (r_pid IS NULL OR v_found.conflation IS NOT FALSE) THEN
+    IF NOT p_fused AND (r_pid IS NULL OR v_found.conflation IS NOT FALSE OR (v_found.queue).has_pauses) THEN
         r_report := queen.log_pop_report_v1((v_found.queue).id, p_group, p_partitions, p_skip_window[1], v_found.conflation IS NULL, v_conflated,
             CASE WHEN r_pid IS NULL THEN r_ord END, v_served, v_given_up);
+        IF (v_found.queue).has_pauses THEN
+            r_report := r_report || queen.log_limit_report_v1((v_found.queue).id, p_group);
+        END IF;
         RETURN QUERY SELECT 0, NULL::UUID, 0::BIGINT, 0, 0::BIGINT, 0, 0, 0, now(), NULL::BYTEA, r_report;
     END IF;
 END

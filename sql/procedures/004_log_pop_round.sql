@@ -1,6 +1,6 @@
 -- The claims of a round: one statement for the pops of any queues and groups.
 --
--- It serves only what log_claim_scan_v1 calls ordinary, and then with the same result as log_pop_list_v3
+-- It serves only ordinary cursors of groups without a pause or a limit, and then with the same result as log_pop_list_v3
 -- (invariant one-claim-rule). It shares its transaction with pushes and acks, so it leaves every other request
 -- to that function instead of raising an error.
 --
@@ -65,7 +65,8 @@ BEGIN
         FROM (SELECT generate_subscripts(p_tenants, 1)) AS r (n)
         CROSS JOIN LATERAL (
             SELECT k.id, k.lease_time FROM queen.queues AS k
-            WHERE k.tenant_id = p_tenants[r.n] AND k.name = p_queues[r.n] AND (k.has_pauses OR GREATEST(k.delayed_processing, k.window_buffer) > 0) IS NOT TRUE
+            WHERE k.tenant_id = p_tenants[r.n] AND k.name = p_queues[r.n] AND (GREATEST(k.delayed_processing, k.window_buffer) > 0) IS NOT TRUE
+              AND (NOT k.has_pauses OR NOT queen.log_paused_or_limited_v1(k.id, p_groups[r.n]))
               AND (SELECT NOT m.conflation FROM queen.consumer_groups_metadata AS m
                    WHERE m.tenant_id = k.tenant_id AND m.consumer_group = p_groups[r.n] AND m.queue_id = k.id AND m.partition_name = '')
               AND (SELECT TRUE FROM queen.suspended_tenants AS s WHERE s.tenant_id = k.tenant_id) IS NULL

@@ -198,6 +198,11 @@ BEGIN
             CASE WHEN v_signal = 'failed' THEN queen.log_failure_delay_v1(v_queue, p_group, v_retries, p_delays[v_head]) ELSE p_delays[v_head] END,
             CASE WHEN v_queue.on_exhausted = 'halt' THEN 0 END);
     END IF;
+    IF v_queue.has_pauses AND v_end THEN
+        -- A retry without a delay or an error hands its own message back too.
+        c.limited_until := queen.log_refund_worker_v1(c, v_signal_off
+            - (v_signal = 'retry' AND p_delays[v_head] IS NULL AND COALESCE(p_errors[v_head], '') = '')::INT);
+    END IF;
     IF v_counts <> '{}' THEN
         SELECT jsonb_object_agg(e.key, e.value), max(e.value::INT) INTO v_counts, v_max_retries
         FROM jsonb_each(v_counts) AS e
@@ -217,7 +222,7 @@ BEGIN
             batch_retry_count = COALESCE(v_max_retries, 0), retry_counts = NULLIF(v_counts, '{}'),
             retry_at = v_now + v_delay * INTERVAL '1 millisecond',
             halted_offset = CASE WHEN v_action = 'halt' THEN v_signal_off END,
-            failed_offset = v_signal_off, failed_at = v_now,
+            failed_offset = v_signal_off, failed_at = v_now, limited_until = c.limited_until,
             -- As for a dead letter, the text of another item stands in for a missing one.
             last_error = COALESCE(NULLIF(p_errors[v_head], ''), (array_remove(p_errors, ''))[1]),
             -- attempt_count belongs to the first message of the batch.
@@ -246,7 +251,7 @@ BEGIN
                 WHEN v_action = 'dead_letter' THEN greatest(c.lease_expires_at, clock_timestamp() + INTERVAL '10 seconds')
                 WHEN NOT v_end THEN c.lease_expires_at END,
             batch_retry_count = COALESCE(v_max_retries, 0),
-            retry_counts = NULLIF(v_counts, '{}'),
+            retry_counts = NULLIF(v_counts, '{}'), limited_until = c.limited_until,
             attempt_offset = CASE WHEN v_action <> 'complete' THEN c.attempt_offset END,
             attempt_count = CASE WHEN v_action <> 'complete' THEN c.attempt_count ELSE 0 END
         WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;

@@ -89,7 +89,7 @@ AS $$
       AND c.committed < c.attempt_offset AND CASE WHEN c.conflated THEN 1 ELSE c.batch_end - c.attempt_offset + 1 END = p_count
 $$;
 
--- Ends leases whose messages reached no consumer, and takes back their delivery attempt. An autoAck claim of a round is
+-- Ends leases whose messages reached no consumer, and takes back their delivery attempt and allowance. An autoAck claim of a round is
 -- undone too, unless its cursor has moved on. The arrays have an element for each cursor of a lease. The cursors of the
 -- leases in p_lost are searched for.
 CREATE OR REPLACE FUNCTION queen.log_return_leases_v1(p_workers TEXT[], p_pids UUID[], p_groups TEXT[], p_lost TEXT[])
@@ -108,6 +108,7 @@ AS $$
     ), returned AS (
         UPDATE queen.log_consumers AS l
         SET worker_id = NULL, lease_expires_at = NULL, batch_end = NULL, auto_acked = NULL,
+            limited_until = queen.log_refund_v1(l, CASE WHEN l.conflated THEN 1 ELSE l.batch_end - GREATEST(l.committed, l.attempt_offset - 1) END),
             attempt_count = CASE WHEN l.worker_id IS NULL THEN l.attempt_count ELSE greatest(l.attempt_count - 1, 0) END,
             committed = CASE WHEN l.worker_id IS NULL THEN l.auto_acked[2] - 1 ELSE l.committed END,
             total_consumed = l.total_consumed - CASE WHEN l.worker_id IS NULL THEN l.committed - l.auto_acked[2] + 1 ELSE 0 END

@@ -344,6 +344,7 @@ BEGIN
     END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
     IF p_delete_metadata AND p_after = '00000000-0000-0000-0000-000000000000' THEN
+        DELETE FROM queen.log_limits AS l WHERE l.queue_id = v_queue AND l.consumer_group = p_group;
         PERFORM queen.log_delete_pauses_v1(v_queue, p_group);
     END IF;
 
@@ -356,7 +357,7 @@ BEGIN
 END
 $$;
 
--- Returns the names of the queues in which a group has a subscription, a watermark, a pause or a cursor.
+-- Returns the names of the queues in which a group has a subscription, a watermark, a pause, a limit or a cursor.
 CREATE OR REPLACE FUNCTION queen.log_group_queues_v1(
     p_group  TEXT,
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
@@ -369,7 +370,7 @@ AS $$
     WHERE q.tenant_id = p_tenant AND (
         EXISTS (SELECT 1 FROM queen.consumer_groups_metadata AS m WHERE m.queue_id = q.id AND m.consumer_group = p_group)
         OR EXISTS (SELECT 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = q.id AND w.consumer_group = p_group)
-        OR EXISTS (SELECT 1 FROM queen.log_pauses AS z WHERE z.queue_id = q.id AND z.consumer_group = p_group)
+        OR queen.log_paused_or_limited_v1(q.id, p_group)
         OR EXISTS (SELECT 1 FROM queen.log_partitions AS p
                    JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
                    WHERE p.queue_id = q.id))

@@ -109,7 +109,7 @@ AS $$
     WHERE s.r_tenant = p_tenant AND (p_queue_id IS NULL OR s.r_queue_id = p_queue_id)
 $$;
 
--- Returns the groups that are listed even without a position: those that are subscribed or paused.
+-- Returns the groups that are listed even without a position: those that are subscribed, paused or limited.
 CREATE OR REPLACE FUNCTION queen.log_known_groups_v1(p_tenant UUID, p_queue_id UUID)
 RETURNS TABLE (r_queue_id UUID, r_group TEXT)
 LANGUAGE sql STABLE
@@ -120,6 +120,11 @@ AS $$
     FROM queen.queues AS q
     JOIN queen.log_pauses AS z ON z.queue_id = q.id
     WHERE q.tenant_id = p_tenant AND (p_queue_id IS NULL OR q.id = p_queue_id) AND z.paused_until > now()
+    UNION
+    SELECT l.queue_id, l.consumer_group
+    FROM queen.queues AS q
+    JOIN queen.log_limits AS l ON l.queue_id = q.id
+    WHERE q.tenant_id = p_tenant AND (p_queue_id IS NULL OR q.id = p_queue_id)
 $$;
 
 -- Lists a tenant's consumer groups, with one element per group and queue. The oldest pending

@@ -45,7 +45,8 @@ AS $$
         (15, 'queen.sqs_messages', 'partition_id', '0', NULL, NULL),
         (16, 'queen.sqs_dedup', 'queue_id', '0', NULL, NULL),
         (17, 'queen.sqs_counts', 'queue_id', '0', NULL, NULL),
-        (18, 'queen.sqs_fairness', 'queue_id', '0', NULL, NULL)
+        (18, 'queen.sqs_fairness', 'queue_id', '0', NULL, NULL),
+        (19, 'queen.log_limits', 'queue_id', '0', NULL, NULL)
 $$;
 
 -- Deletes the rows whose column p_key is one of p_ids, table by table. It stops after p_rows rows, or with

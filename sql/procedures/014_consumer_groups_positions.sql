@@ -173,7 +173,7 @@ END
 $$;
 
 -- Sums the positions of a tenant's groups, with one element for each group and queue, in no order.
--- p_queue filters unless it is NULL. A group that is only subscribed or paused is included. The
+-- p_queue filters unless it is NULL. A group that is only subscribed, paused or limited is included. The
 -- broker sorts and pages the result.
 CREATE OR REPLACE FUNCTION queen.log_group_summaries_v1(p_tenant UUID, p_queue TEXT)
 RETURNS JSONB
@@ -218,6 +218,7 @@ BEGIN
                    'partitionsHalted', COALESCE(g.halted, 0),
                    'partitionsPaused', COALESCE(g.paused, 0),
                    'paused', z.id IS NOT NULL,
+                   'limits', (SELECT queen.log_limits_json_v1(l) FROM queen.log_limits AS l WHERE l.queue_id = q.id AND l.consumer_group = g.name),
                    -- As log_conflates_v1, which would be planned again for each group.
                    'conflation', (SELECT m.conflation FROM queen.consumer_groups_metadata AS m
                        WHERE m.tenant_id = p_tenant AND m.consumer_group = g.name AND m.queue_id = q.id ORDER BY m.partition_name LIMIT 1) IS TRUE,

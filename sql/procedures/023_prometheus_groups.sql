@@ -72,3 +72,17 @@ AS $$
     ORDER BY 3 DESC, 1, 2
     LIMIT p_limit
 $$;
+
+-- Lists the limits of all tenants for the metrics, at most p_limit of them. Queues that share a label are summed.
+CREATE OR REPLACE FUNCTION queen.group_limits_v1(p_max_queues INTEGER, p_limit INTEGER)
+RETURNS TABLE (r_queue TEXT, r_group TEXT, r_rate DOUBLE PRECISION, r_partition_rate DOUBLE PRECISION)
+LANGUAGE sql STABLE
+SET jit = off
+AS $$
+    SELECT n.r_label, l.consumer_group, COALESCE(sum(l.rate), 0), COALESCE(max(l.partition_rate), 0)
+    FROM queen.log_limits AS l
+    JOIN queen.queue_labels_v1(p_max_queues) AS n ON n.r_queue = l.queue_id
+    GROUP BY 1, 2
+    ORDER BY 1, 2
+    LIMIT p_limit
+$$;

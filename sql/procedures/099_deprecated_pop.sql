@@ -212,3 +212,13 @@ BEGIN
     RETURN (SELECT queen.log_pop_conflates_v1((p.queue).tenant_id, (p.queue).id, p_group) FROM queen.log_candidate_v1(p_pid, NULL, NULL) AS p);
 END
 $$;
+
+CREATE OR REPLACE FUNCTION queen.log_claim_lease_v1(
+    p_cursors TID[], p_first BIGINT[], p_last BIGINT[], p_taken INTEGER[], p_attempt INTEGER[], p_queue_seconds INTEGER[], p_conflated BOOLEAN[],
+    p_workers TEXT[], p_seconds INTEGER[], p_apart BOOLEAN, p_auto_ack BOOLEAN, p_now TIMESTAMPTZ)
+RETURNS INTEGER
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT queen.log_claim_lease_v2(
+        p_cursors, p_first, p_last, p_taken, p_attempt, p_queue_seconds, p_conflated, NULL, p_workers, p_seconds, p_apart, p_auto_ack, p_now)
+$$;

@@ -52,6 +52,11 @@ export class Claim implements Source {
     return !this.lost.isSet && !this.paused && now() < this.expires;
   }
 
+  /** After a failed batch the claim goes on all the same, because what it hands back would fail as a batch again. */
+  get tooLate(): boolean {
+    return !this.#singly && this.lease.tooLate;
+  }
+
   textOf(popped: Popped): string {
     return this.lease.textOf(popped);
   }

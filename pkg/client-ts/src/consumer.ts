@@ -35,6 +35,7 @@ export interface Consumer {
 const POP_WAIT_MS = 1000;
 /** The least time between empty pops. A broker in maintenance responds at once. */
 const MIN_EMPTY_POP_MS = 250;
+const MAX_PARTITIONS_PER_POP = 64;
 const HANDLERS_PER_POLLER = 16;
 const MAX_POLLERS = 8;
 /** How long the acks of a finished partition wait for the other partitions of their pop. */
@@ -52,6 +53,7 @@ const REPEATED_DELIVERY = 3;
 interface PopResponse {
   messages?: Popped[];
   errors?: object[];
+  rateLimited?: boolean;
 }
 
 /** The end of a claim. `written` must be called when its acks have been sent. */
@@ -82,6 +84,7 @@ export class RunningConsumer implements Consumer {
   #allBusyAt = -Infinity;
   #limit = { batch: 0, until: -Infinity };
   #isolatingMs = 0;
+  #rateLimited = false;
 
   constructor(transport: Transport, settings: Settings) {
     this.#transport = transport;
@@ -164,10 +167,18 @@ export class RunningConsumer implements Consumer {
     const { queue, popQuery, batchSize, leaseMs } = this.#settings;
     const sent = now();
     const batch = sent < this.#limit.until ? Math.min(this.#limit.batch, batchSize) : batchSize;
+    // Under a rate limit, further partitions would be handed back.
+    const most = this.#rateLimited ? Math.max(this.#handlers.free, 1) : this.#settings.concurrency;
     const { json, text } = await this.#transport.send<PopResponse | undefined>({
       method: "GET",
       path: path`/api/v1/pop/queue/${queue}`,
-      query: { ...popQuery, batch, wait: true, timeout: POP_WAIT_MS },
+      query: {
+        ...popQuery,
+        batch,
+        partitions: Math.min(most, MAX_PARTITIONS_PER_POP),
+        wait: true,
+        timeout: POP_WAIT_MS,
+      },
       idempotent: true,
       attempts: 1,
       timeout: this.#transport.timeout + POP_WAIT_MS,
@@ -175,10 +186,11 @@ export class RunningConsumer implements Consumer {
     });
     for (const damage of json?.errors ?? []) this.#settings.log("error", "a partition cannot be read", damage);
     if (!json?.messages?.length) return false;
+    this.#rateLimited = json.rateLimited === true;
     this.#found.set();
     this.#found = new Flag();
     // The response may have been delayed, but the broker granted the lease before its wait ended.
-    const lease = new Lease(json.messages, text, Math.min(now(), sent + POP_WAIT_MS) + leaseMs);
+    const lease = new Lease(json.messages, text, Math.min(now(), sent + POP_WAIT_MS) + leaseMs, this.#rateLimited);
     const claims = new Map<string, Claim>();
     for (const popped of json.messages) {
       const claim = claims.get(popped.partitionId);
@@ -233,11 +245,15 @@ export class RunningConsumer implements Consumer {
       await earlier[1];
     }
     const hasHandler = await this.#handlers.acquire(this.#stopping);
+    // A suspect has to wait for the others anyway.
+    const late = claim.tooLate && !claim.messages[0].suspect;
     const written = this.#needsIsolation(claim) ? await this.#isolate(claim) : undefined;
     const entrants = written ? undefined : await gate.enter(claim.messages[0].suspect === true, this.#stopping);
     const acks = await claim.process(
       (began, completed) =>
-        this.#stopping.isSet || (completed > 0 && (entrants?.left !== undefined || this.#sliceEnded(began, completed))),
+        this.#stopping.isSet ||
+        late ||
+        (completed > 0 && (entrants?.left !== undefined || this.#sliceEnded(claim, began, completed))),
     );
     entrants?.leave();
     if (hasHandler) this.#handlers.release();
@@ -245,12 +261,14 @@ export class RunningConsumer implements Consumer {
   }
 
   /** Reports whether a partition must make room. While a handler is free, none waits, so it may go on. */
-  #sliceEnded(began: number, completed: number): boolean {
+  #sliceEnded(claim: Claim, began: number, completed: number): boolean {
     const time = now();
-    if (time - began < TIME_SLICE_MS) return false;
-    if (this.#handlers.free === 0) this.#allBusyAt = time;
-    // Slices often end together, and the handler that the first one freed is still waiting for its pop.
-    if (time - this.#allBusyAt >= TIME_SLICE_MS / 2 && !this.#watcher.unchecked) return false;
+    if (!claim.tooLate) {
+      if (time - began < TIME_SLICE_MS) return false;
+      if (this.#handlers.free === 0) this.#allBusyAt = time;
+      // Slices often end together, and the handler that the first one freed is still waiting for its pop.
+      if (time - this.#allBusyAt >= TIME_SLICE_MS / 2 && !this.#watcher.unchecked) return false;
+    }
     // Otherwise each slice would fetch a full batch and hand most of it back.
     this.#limit = { batch: Math.max(2 * completed, MIN_LIMITED_BATCH), until: time + 2 * TIME_SLICE_MS };
     return true;

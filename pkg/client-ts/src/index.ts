@@ -17,6 +17,7 @@ export {
 export type { TlsOptions } from "./http.js";
 export { RawJson } from "./json.js";
 export type { DeleteOptions, IncrOptions, KeyResult, KeyValue, PutOptions } from "./keys.js";
+export type { Limits } from "./limits.js";
 export type { Logger } from "./log.js";
 export type { Message } from "./message.js";
 export { GiveUp, RetryAfter } from "./outcome.js";

@@ -4,6 +4,12 @@ import { UnavailableError } from "./errors.js";
 import { path, retryWait, type Transport } from "./transport.js";
 import { Flag, now, sleep } from "./wait.js";
 
+/**
+ * How long after its pop a message that counts against a rate limit may begin. The limit spaces the deliveries, so
+ * messages that waited longer would begin together.
+ */
+const BEGIN_WITHIN_MS = 100;
+
 /** The partitions of one pop, which are renewed together. */
 export class Lease {
   readonly received = now();
@@ -20,7 +26,13 @@ export class Lease {
     private readonly body: string,
     /** By this machine's clock, because the database's may differ. */
     public expires: number,
+    private readonly rateLimited = false,
   ) {}
+
+  /** Whether a rate limit requires the messages that have not begun to be handed back. */
+  get tooLate(): boolean {
+    return this.rateLimited && now() - this.received > BEGIN_WITHIN_MS;
+  }
 
   /** The response is scanned only if a handler asks for a payload's text. */
   textOf(popped: Popped): string {

@@ -3,6 +3,7 @@ import { type Consumer, RunningConsumer } from "./consumer.js";
 import { InvalidInputError, NotFoundError, QueenError } from "./errors.js";
 import { encode } from "./json.js";
 import * as keys from "./keys.js";
+import { checkLimits, type Limits, limitsOf, limitsPath } from "./limits.js";
 import { log } from "./log.js";
 import type { Message } from "./message.js";
 import { prepare, PUSH_OPTIONS, type PushItem, type PushOptions } from "./outgoing.js";
@@ -124,6 +125,26 @@ export class Queen {
       log(this.#transport.logger, "warn", "the broker warns about an option", { queue, ...warning });
     }
     return { ...response.options, namespace: response.namespace, task: response.task };
+  }
+
+  /**
+   * Replaces the rate limits of a group, and returns them with their bursts. The queue must exist, but the group need
+   * not. Setting the same limits again changes nothing, so a program can call it at every start.
+   */
+  async setLimits(queue: string, group: string, limits: Limits): Promise<Limits> {
+    return limitsOf(
+      await this.request("PUT", limitsPath(queue, group), { body: checkLimits(limits), idempotent: true }),
+    );
+  }
+
+  /** Returns the rate limits of a group, which are `{}` if it has none. */
+  async getLimits(queue: string, group: string): Promise<Limits> {
+    return limitsOf(await this.request("GET", limitsPath(queue, group)));
+  }
+
+  /** Removes the rate limits of a group. */
+  async deleteLimits(queue: string, group: string): Promise<void> {
+    await this.request("DELETE", limitsPath(queue, group), { idempotent: true });
   }
 
   /** Pushes a message later. It replaces the timer that has the same queue and key. A sweeper must be running. */

@@ -37,7 +37,6 @@ export type Handler<T = unknown> = (message: Message<T>, context: HandlerContext
 export type BatchHandler<T = unknown> = (messages: Message<T>[], context: HandlerContext) => unknown;
 
 const OPTIONS = "queue group concurrency leaseSeconds backoff handlerTimeout validate batchSize startAt".split(" ");
-const MAX_PARTITIONS_PER_POP = 64;
 const FIRST_BACKOFF_MS = 1000;
 const MAX_BACKOFF_MS = 300_000;
 
@@ -86,7 +85,6 @@ export class Settings {
     }
     this.popQuery = {
       consumerGroup: options.group == null ? undefined : this.group,
-      partitions: Math.min(this.concurrency, MAX_PARTITIONS_PER_POP),
       leaseSeconds: this.leaseMs / 1000,
       subscriptionMode: typeof startAt === "string" ? { oldest: "all", new: "new" }[startAt] : undefined,
       subscriptionFrom: startAt != null && typeof startAt !== "string" ? checkDate("startAt", startAt) : undefined,

@@ -16,3 +16,5 @@ kind: ConsumerGroup
 name: billing
 queue: orders
 start-at: beginning   # or end, or a time
+limits:
+  partitionRatePerSecond: 5

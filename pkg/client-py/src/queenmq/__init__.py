@@ -23,6 +23,7 @@ from ._errors import (
 )
 from ._json import RawJson
 from ._keys import KeyResult, KeyValue
+from ._limits import Limits
 from ._message import Message
 from ._outcome import GiveUp, RetryAfter
 from ._outgoing import PushItem, PushManyError, PushOptions, PushResult
@@ -47,6 +48,7 @@ __all__ = [
     "KeyResult",
     "KeyValue",
     "LeaseLostError",
+    "Limits",
     "Message",
     "NotFoundError",
     "OutcomeUnknownError",

@@ -150,6 +150,9 @@ class AsyncQueen(AsyncOnly):
             pass
 
     configure = _in_thread(Queen.configure)
+    set_limits = _in_thread(Queen.set_limits)
+    get_limits = _in_thread(Queen.get_limits)
+    delete_limits = _in_thread(Queen.delete_limits)
     set_timer = _in_thread(Queen.set_timer)
     cancel_timer = _in_thread(Queen.cancel_timer)
     set_schedule = _in_thread(Queen.set_schedule)

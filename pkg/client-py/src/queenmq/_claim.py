@@ -26,6 +26,8 @@ class Claim:
     """A later claim of the partition, which must not overtake this one's handler."""
     entrants: Entrants | None = None
     end_isolation: Callable[[], None] | None = None
+    late = False
+    """It got its handler too late for a rate limit."""
     slice_began = 0.0
     completed = 0
     """The messages before this index need no handler any more."""
@@ -46,6 +48,11 @@ class Claim:
     def address(self) -> dict[str, str]:
         """Names the claim to the broker."""
         return {name: self.messages[0][name] for name in ("leaseId", "partitionId", "consumerGroup")}
+
+    @property
+    def too_late(self) -> bool:
+        """After a failed batch the claim goes on all the same, because what it hands back would fail again."""
+        return not self._singly and self.lease.too_late
 
     def text_of(self, popped: Popped) -> str:
         return self.lease.text_of(popped)

@@ -23,6 +23,7 @@ from ._transport import Transport, retry_wait
 
 # The least time between empty pops. A broker in maintenance responds at once.
 _MIN_EMPTY_POP = 0.25
+_MAX_PARTITIONS_PER_POP = 64
 _HANDLERS_PER_POLLER = 16
 _MAX_POLLERS = 8
 # How long the acks of a finished partition wait for the other partitions of their pop.
@@ -61,6 +62,7 @@ class Dispatcher:
         self._all_busy_at = self._limit_until = -math.inf
         self._limit = 0
         self._isolating = 0.0
+        self._rate_limited = False
 
         self.changed = threading.Condition(threading.Lock())  # protects the rest
         self.open: dict[Lease, set[Claim]] = {}
@@ -138,7 +140,10 @@ class Dispatcher:
         settings, sent = self.settings, monotonic()
         batch = min(self._limit, settings.batch_size) if sent < self._limit_until else settings.batch_size
         timeout = self.transport.timeout + POP_WAIT
-        response = self.transport.send("GET", f"{settings.pop_path}&batch={batch}", attempts=1, timeout=timeout)
+        # Under a rate limit, further partitions would be handed back.
+        most = max(settings.concurrency - (self._busy if self._rate_limited else 0), 1)
+        path = f"{settings.pop_path}&batch={batch}&partitions={min(most, _MAX_PARTITIONS_PER_POP)}"
+        response = self.transport.send("GET", path, attempts=1, timeout=timeout)
         body = response.json or {}
         for damage in body.get("errors") or ():
             settings.log("error", "a partition cannot be read", damage=damage)
@@ -146,6 +151,7 @@ class Dispatcher:
             return False
         # The response may have been delayed, but the broker granted the lease before its wait ended.
         lease = Lease(response, min(monotonic(), sent + POP_WAIT), settings.lease)
+        self._rate_limited = lease.rate_limited
         claims: dict[str, Claim] = {}
         for popped in body["messages"]:
             if popped["partitionId"] not in claims:
@@ -176,6 +182,8 @@ class Dispatcher:
             if self.stopping() or self._busy < self.settings.concurrency:
                 self.changed.notify_all()
         for claim in claims:
+            # A suspect has to wait for the others anyway.
+            claim.late = claim.too_late and not claim.messages[0].get("suspect")
             if self._needs_isolation(claim):
                 self.spawn(partial(self._isolate, claim))
                 continue
@@ -221,7 +229,7 @@ class Dispatcher:
         make_room = claim.completed > 0 and (
             bool(claim.entrants and claim.entrants.awaited) or self._slice_ended(claim)
         )
-        call = claim.next_call(hand_back=self.stopping() or make_room)
+        call = claim.next_call(hand_back=self.stopping() or claim.late or make_room)
         if call is None:
             self._end(claim)
         return call
@@ -242,13 +250,14 @@ class Dispatcher:
     def _slice_ended(self, claim: Claim) -> bool:
         """Reports whether a partition must make room. While a handler is free, none waits, so it may go on."""
         now = monotonic()
-        if now - claim.slice_began < _TIME_SLICE:
-            return False
-        if self._busy >= self.settings.concurrency:
-            self._all_busy_at = now
-        # Slices often end together, and the handler that the first one freed is still waiting for its pop.
-        if now - self._all_busy_at >= _TIME_SLICE / 2 and not self.unchecked:
-            return False
+        if not claim.too_late:
+            if now - claim.slice_began < _TIME_SLICE:
+                return False
+            if self._busy >= self.settings.concurrency:
+                self._all_busy_at = now
+            # Slices often end together, and the handler that the first one freed is still waiting for its pop.
+            if now - self._all_busy_at >= _TIME_SLICE / 2 and not self.unchecked:
+                return False
         # Otherwise each slice would fetch a full batch and hand most of it back.
         self._limit, self._limit_until = max(2 * claim.completed, _MIN_LIMITED_BATCH), now + 2 * _TIME_SLICE
         return True

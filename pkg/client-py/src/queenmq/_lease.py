@@ -24,6 +24,9 @@ _OPTIONS_TTL = 10
 _OPTIONS_TIMEOUT = 10
 # After an error it asks again before a message has used its retries.
 _OPTIONS_RETRY = 0.5
+# How long after its pop a message that counts against a rate limit may begin. The limit spaces the deliveries, so
+# messages that waited longer would begin together.
+_BEGIN_WITHIN = 0.1
 
 
 class Lease:
@@ -38,7 +41,13 @@ class Lease:
         self.sql_acks: dict[str, tuple[int, str]] = {}
         """The offset and the transaction of the last ack that a handler has made in SQL, by partition id."""
         self.reported_late = False
+        self.rate_limited = bool(response.json.get("rateLimited"))
         self._failures = 0
+
+    @property
+    def too_late(self) -> bool:
+        """Whether a rate limit requires the messages that have not begun to be handed back."""
+        return self.rate_limited and monotonic() - self.received > _BEGIN_WITHIN
 
     @cached_property
     def _texts(self) -> dict[int, str]:

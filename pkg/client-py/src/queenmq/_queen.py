@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal, cast
 
 from . import _check as check
 from . import _keys as keys
+from . import _limits as limits
 from . import _sql as sql
 from . import _timers as timers
 from ._consumer import Consumer
@@ -146,6 +147,22 @@ class Queen:
             if member in stored:
                 result[name] = stored[member] / units if units and units > 1 else stored[member]
         return cast(QueueOptions, result)
+
+    def set_limits(self, queue: str, group: str, **options: Unpack[limits.Limits]) -> limits.Limits:
+        """Replaces the rate limits of a group, and returns them with their bursts.
+
+        The queue must exist, but the group need not. Setting the same limits again changes nothing, so a program can
+        call it at every start.
+        """
+        return limits.limits_of(self._transport.send("PUT", limits.path(queue, group), limits.body(options)).json)
+
+    def get_limits(self, queue: str, group: str) -> limits.Limits:
+        """Returns the rate limits of a group, which are `{}` if it has none."""
+        return limits.limits_of(self._transport.send("GET", limits.path(queue, group)).json)
+
+    def delete_limits(self, queue: str, group: str) -> None:
+        """Removes the rate limits of a group."""
+        self._transport.send("DELETE", limits.path(queue, group))
 
     def set_timer(
         self, queue: str, key: check.Name, data: object, *, delay: check.Seconds, **options: Unpack[MessageOptions]

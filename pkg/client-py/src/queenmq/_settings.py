@@ -17,7 +17,6 @@ from ._transport import route, with_query
 POP_WAIT = 1.0
 """A stop waits for the pops under way, because one that is interrupted could leave its messages leased."""
 
-_MAX_PARTITIONS_PER_POP = 64
 _FIRST_BACKOFF = 1
 _MAX_BACKOFF = 300
 
@@ -72,7 +71,6 @@ class Settings:
         """The consumer has no `backoff`, so an active delay of the queue comes before the default."""
         query = {
             "consumerGroup": None if group is None else self.group,
-            "partitions": min(self.concurrency, _MAX_PARTITIONS_PER_POP),
             "leaseSeconds": self.lease,
             "wait": True,
             "timeout": round(POP_WAIT * 1000),

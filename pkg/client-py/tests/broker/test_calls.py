@@ -97,3 +97,17 @@ def test_an_error_about_a_delay_names_the_option(queen, name):
     for call in (lambda: queen.push(name, 1, delay=1e10), lambda: queen.set_timer(name, "k", 1, delay=1e10)):
         with pytest.raises(queenmq.QueenError, match="the option delay"):
             call()
+
+
+def test_rate_limits_are_set_read_and_deleted(queen, name):
+    with pytest.raises(queenmq.NotFoundError):
+        queen.set_limits(name, "a/b", rate_per_second=1)
+    queen.configure(name)
+    limits = {"partition_rate_per_second": 2.5, "partition_burst": 2}
+    assert queen.set_limits(name, "a/b", partition_rate_per_second=2.5) == limits
+    for bad in ({}, {"rate": 1}, {"rate_per_second": 0}, limits | {"rate_per_second": float("nan")}):
+        with pytest.raises(InvalidInputError):
+            queen.set_limits(name, "a/b", **bad)
+    assert queen.get_limits(name, "a/b") == limits
+    queen.delete_limits(name, "a/b")
+    assert queen.get_limits(name, "a/b") == {}

@@ -23,6 +23,20 @@ describe("with a broker", { concurrency: true }, () => {
     assert.ok(createdAt.getTime() > 0);
   });
 
+  test("rate limits are set, read and deleted", async () => {
+    const queue = unique();
+    await assert.rejects(queen.setLimits(queue, "a/b", { ratePerSecond: 1 }), NotFoundError);
+    await queen.configure(queue, {});
+    const limits = { partitionRatePerSecond: 2.5, partitionBurst: 2 };
+    assert.deepEqual(await queen.setLimits(queue, "a/b", { partitionRatePerSecond: 2.5 }), limits);
+    for (const bad of [{}, { rate: 1 }, { ratePerSecond: 0 }, { ...limits, ratePerSecond: NaN }]) {
+      await assert.rejects(queen.setLimits(queue, "a/b", bad), InvalidInputError);
+    }
+    assert.deepEqual(await queen.getLimits(queue, "a/b"), limits);
+    await queen.deleteLimits(queue, "a/b");
+    assert.deepEqual(await queen.getLimits(queue, "a/b"), {});
+  });
+
   test("a message that the broker rejects fails alone", async () => {
     const queue = unique();
     const items = [{ data: 1 }, { data: 2, headers: { big: "x".repeat(9000) } }, { data: 3 }];

@@ -51,6 +51,7 @@ type popState struct {
 	peer   *peerClaim // set if the request is that of another broker
 
 	conflation store.Conflation
+	limit      popLimit        // as the last claim found it
 	givenUp    []store.GivenUp // met by the claims of this attempt
 
 	held       []cachedFrames // cached segments that the database need not send
@@ -156,7 +157,7 @@ func (p *popState) take(ctx context.Context, call func(ctx context.Context, args
 		}
 		var err error
 		began := time.Now()
-		claimed, err = call(ctx, args)
+		claimed, err = call(p.reportingLimit(ctx), args)
 		p.Calls.Fired(ctx, dbcall.Pop, messagesOf(claimed), time.Since(began))
 		return err
 	})

@@ -100,7 +100,7 @@ func (p *popState) decode(ctx context.Context, claimed []store.Popped) error {
 	if room == 0 {
 		return nil
 	}
-	result := &Result{PopHeader: p.header()}
+	result := &Result{PopHeader: p.header(), RateLimited: p.limit.Limited}
 	r, _ := p.scratch.Get().(*decoding)
 	defer func() {
 		r.reset()

@@ -141,7 +141,7 @@ func (p *popState) resultForPeer(err error) *peers.Claimed {
 	}
 	claimed := p.peer.claimed
 	return &peers.Claimed{
-		Partitions: claimed, Conflation: p.conflation, Waits: p.peer.Wait > 0 && len(claimed) == 0,
+		Partitions: claimed, Conflation: p.conflation, RateLimited: p.limit.Limited, Waits: p.peer.Wait > 0 && len(claimed) == 0,
 		Autopilot: wire.PopAutopilot{Batch: p.chosen.batch, Partitions: p.chosen.partitions},
 	}
 }

@@ -198,6 +198,7 @@ func (g *group) claimed(p *popState, c *hotlist.Checkout, claim *round.Claim, to
 		if messagesOf(claim.Result.Claimed) >= claim.Budget {
 			g.endThrottle()
 		}
+		p.limit = popLimit{} // a round serves no group that has one
 		c.Return(p.results(&claim.Result))
 		p.metrics.claimed(p.req.Route, len(claim.Result.Claimed), nil)
 		if len(claim.Result.Claimed) > 0 {

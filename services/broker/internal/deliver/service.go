@@ -287,6 +287,8 @@ type Result struct {
 	Damaged []wire.PopDamage // claimed partitions that are left out
 	Paused  bool             // pop maintenance ended a request for conflation
 	Buffer  Buffer           // the output of Request.Encoder, or the memory of Messages
+	// RateLimited means that the messages count against a rate limit, so that they should be begun at once or handed back.
+	RateLimited bool
 
 	messages []Message
 }

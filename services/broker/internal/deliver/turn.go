@@ -135,6 +135,9 @@ func (p *popState) claimAlone(ctx context.Context) error {
 		if result.Unseeded || len(result.States) == 0 {
 			p.HotList.DropGroup(p.req.Tenant, p.req.Queue, p.req.Query.Group)
 		}
+		if p.limit.Shared {
+			c.Limit(p.limit.Wait)
+		}
 		c.Return(p.results(&result))
 		return result.Claimed, nil
 	})

@@ -20,7 +20,7 @@ const (
 	Unknown State = iota
 	// Cold means that the ring is empty but may be incomplete. The caller calls Reseed first.
 	Cold
-	// Empty means that no partition is ready.
+	// Empty means that no partition is ready, or that the group's rate limit allows no claim.
 	Empty
 	// Served means that the checkout holds candidates.
 	Served
@@ -47,7 +47,7 @@ const (
 	// Delayed means that delayedProcessing or windowBuffer hides the next message until
 	// Result.Until.
 	Delayed
-	// Held means that the partition waits, is paused or is halted until Result.Until, which is zero
+	// Held means that the partition waits, is paused, halted or at a rate limit until Result.Until, which is zero
 	// if the hold has no end.
 	Held
 )
@@ -74,6 +74,8 @@ type Checkout struct {
 	taken   []taken // nil after Return or Abandon
 	pending int     // messages that the candidates are known to have
 	skip    bool
+	limited bool // see Limit
+	wait    time.Duration
 }
 
 // taken records the state of a slot at the time it was checked out.
@@ -125,7 +127,7 @@ func (l *List) Peek(tenant uuid.UUID, queue, group string) State {
 	cold := r.use(now)
 	r.set.mu.Lock()
 	defer r.set.mu.Unlock()
-	if r.set.drain(now, nil); r.set.head == none {
+	if r.set.drain(now, nil); r.set.head == none || r.set.blocked(now) {
 		return r.emptyState(now, cold)
 	}
 	return Served
@@ -156,7 +158,9 @@ func (c *Checkout) collect(k, batch int, now int64, pushes *[]Push) {
 	wantsMore := func() bool { return len(c.taken) < k && c.pending < batch }
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.drain(now, nil)
+	if s.drain(now, nil); s.blocked(now) {
+		return
+	}
 	for s.head != none && wantsMore() {
 		free := s.released(s.head, now, o)
 		if len(c.taken) > 0 && free != c.skip {
@@ -273,6 +277,9 @@ func (c *Checkout) checkIn(results []Result, abandoned bool) {
 	l := r.queue.list
 	vc := resultContext{now: l.now(), o: r.queue.options(), skipped: c.skip}
 	s.mu.Lock()
+	if !abandoned {
+		s.setLimit(c.limited, c.wait, vc.now)
+	}
 	for n := range c.taken {
 		switch t := &c.taken[n]; {
 		case !abandoned && t.result != none:

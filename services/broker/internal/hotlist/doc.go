@@ -79,6 +79,12 @@
 // Rescans and the watch query leave a held partition out, unless its hold ends before the ring
 // would turn cold. A broker that never saw the ack thus parks the partition in time.
 //
+// # Rate limits
+//
+// A partition that has used its own limit is held. The limit of a whole group belongs to its ring, which learns of it from
+// a claim. That ring has one checkout at a time, and none until the limit allows a message, when a timer wakes the group. Its
+// partitions stay ready meanwhile, and so keep their order. Handed-back messages, a repair and the watch query can end the wait early.
+//
 // # Other brokers
 //
 // Normally only the preferred broker of a queue claims from it and has its rings. Claims are not

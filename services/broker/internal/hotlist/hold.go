@@ -33,13 +33,16 @@ func (s *slotSet) hold(i int32, now int64, wait time.Duration) {
 // it goes that long without a rescan, so a ring that is not cold knows when its partitions are due.
 func lookAhead(interval time.Duration) time.Duration { return 2*interval + RescanTick }
 
-// setPause records how long the whole group stays paused. Until then, a write parks its partition.
+// setPause records how long the whole group stays paused or waits for its limit. Until then, a write parks its partition.
 func (r *ring) setPause(left time.Duration) {
-	until := int64(0)
+	now, until := r.queue.list.now(), int64(0)
 	if left > 0 {
-		until = r.queue.list.now() + int64(left)
+		until = now + int64(left)
 	}
 	r.pausedUntil.Store(until)
+	r.set.mu.Lock()
+	defer r.set.mu.Unlock()
+	r.set.shortenLimit(until, now)
 }
 
 // SparesSearch reports whether the watch query should stand in for a database search that would confirm

@@ -171,12 +171,16 @@ func (l *List) Drained(partition uuid.UUID, group string) (drained bool) {
 	return drained
 }
 
-// Ready returns how many partitions of a group are ready.
+// Ready returns how many partitions of a group are ready, or 0 while it waits for its rate limit.
 func (l *List) Ready(tenant uuid.UUID, queue, group string) int {
-	if r := l.ring(tenant, queue, group); r != nil {
-		return int(r.ready.Load())
+	r := l.ring(tenant, queue, group)
+	if r == nil {
+		return 0
 	}
-	return 0
+	if _, waits := r.limitState(); waits {
+		return 0
+	}
+	return int(r.ready.Load())
 }
 
 // Unclaimed returns how many partitions of a group are ready or checked out.
@@ -196,6 +200,9 @@ func (l *List) Unsettled(tenant uuid.UUID, queue, group string) bool {
 	if r == nil {
 		return false
 	}
+	if _, waits := r.limitState(); waits {
+		return false
+	}
 	n := r.counts()
 	return n[ready]+n[inflight] > 0 || l.now() <= r.locked.Load() || r.rescan.awaitsRepair()
 }
@@ -212,14 +219,15 @@ func (l *List) Announced(tenant uuid.UUID, queue, group string) (n int64, ok boo
 }
 
 // Oldest returns how long the oldest ready partition has been waiting, and how many are ready. Rings without recent
-// pops are excluded, because their backlog does not show how well consumers are being served.
+// pops or with a rate limit are excluded, because their backlog does not show how well consumers are being served.
 func (l *List) Oldest() (oldestReady time.Duration, ready int) {
 	if l == nil {
 		return 0, 0
 	}
 	now := l.now()
 	for _, r := range l.rings() {
-		if n := int(r.ready.Load()); n > 0 && r.active(now) {
+		limited, _ := r.limitState()
+		if n := int(r.ready.Load()); n > 0 && r.active(now) && !limited {
 			ready += n
 			oldestReady = max(oldestReady, r.age(now))
 		}

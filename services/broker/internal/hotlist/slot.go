@@ -68,6 +68,7 @@ type slotSet struct {
 	head, tail  int32 // ends of the ready list
 	count       [states]int
 	heap        heap
+	limit       groupLimit
 }
 
 func (s *slotSet) slot(i int32) *slot {
@@ -210,6 +211,9 @@ func (s *slotSet) mark(i int32, m signal) {
 		if m.kind == written && t.first == 0 {
 			t.first = m.now
 		}
+	}
+	if m.kind == moved || m.kind == acked {
+		s.shortenLimit(0, m.now) // allowance may have been given back
 	}
 	switch {
 	case m.kind == acked && x.state != inflight:

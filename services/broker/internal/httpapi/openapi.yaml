@@ -1537,6 +1537,95 @@ paths:
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
+  /api/v1/consumer-groups/{group}/queues/{queue}/limits:
+    get:
+      operationId: getLimits
+      summary: Read the rate limits of a group
+      tags: [consumer groups]
+      x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/groupInPath'}
+        - {$ref: '#/components/parameters/queueInPath'}
+      responses:
+        "200":
+          description: The limits, which are null if the group has none.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/GroupLimits'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404":
+          description: There is no such queue.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Unsuccessful'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+    put:
+      operationId: setLimits
+      summary: Replace the rate limits of a group
+      description: |
+        In any interval of t seconds, at most `burst + rate × t` messages are delivered, over all brokers and with redeliveries.
+        At least one rate is required, and a burst needs its rate. The group need not exist yet. `__sqs__` is rejected.
+      tags: [consumer groups]
+      x-queen-access: read-write
+      parameters:
+        - {$ref: '#/components/parameters/groupInPath'}
+        - {$ref: '#/components/parameters/queueInPath'}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Limits'}
+            example: {ratePerSecond: 100, partitionRatePerSecond: 5}
+      responses:
+        "200":
+          description: The new limits.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/GroupLimits'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404":
+          description: There is no such queue.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Unsuccessful'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+    delete:
+      operationId: deleteLimits
+      summary: Remove the rate limits of a group
+      tags: [consumer groups]
+      x-queen-access: read-write
+      parameters:
+        - {$ref: '#/components/parameters/groupInPath'}
+        - {$ref: '#/components/parameters/queueInPath'}
+      responses:
+        "200":
+          description: The group has no limits.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/GroupLimits'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404":
+          description: There is no such queue.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Unsuccessful'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
   /api/v1/consumer-groups/{group}/queues/{queue}/pause:
     post:
       operationId: pauseGroup
@@ -5475,6 +5564,7 @@ components:
         partitionsClaimed: {type: integer, minimum: 1}
         conflation: {const: true, description: The group conflates on every queue of the pop.}
         conflationConflict: {const: true, description: 'The `conflation` parameter contradicts the stored policy, which was applied.'}
+        rateLimited: {const: true, description: The messages count against a rate limit. Begin them at once or hand them back.}
         autopilot:
           type: object
           description: The limits of this pop. Present if the broker chose at least one of them.
@@ -6952,6 +7042,7 @@ components:
           type: string
           enum: [polling, busy, none]
         lastPollAt: {type: [string, "null"], format: date-time, description: Up to 6 seconds behind. Null after a week without a pop.}
+        limits: {$ref: '#/components/schemas/Limits'}
         sqs: {$ref: '#/components/schemas/SQSQueue'}
     GroupPage:
       type: object
@@ -7124,6 +7215,25 @@ components:
             partitionName: {type: string}
             offset: {type: integer, format: int64, minimum: 0, description: Present after a seek to an offset.}
             updated: {const: true}
+    Limits:
+      type: object
+      properties:
+        ratePerSecond: {type: [number, "null"], minimum: 0.00001157, maximum: 1000000, description: Messages per second for the whole group. The minimum is one a day.}
+        burst: {type: [integer, "null"], minimum: 1, maximum: 1000000, description: "How many of them may come at once. The default is one second's worth, and at least 1."}
+        partitionRatePerSecond: {type: [number, "null"], minimum: 0.00001157, maximum: 1000000, description: Messages per second for each partition by itself.}
+        partitionBurst: {type: [integer, "null"], minimum: 1, maximum: 1000000, description: 'Like `burst`, for each partition.'}
+    GroupLimits:
+      allOf:
+        - {$ref: '#/components/schemas/Limits'}
+        - type: object
+          required: [success, consumerGroup, queueName]
+          properties:
+            success: {const: true}
+            consumerGroup: {type: string}
+            queueName: {type: string}
+            changed: {type: boolean, description: Whether a PUT or a DELETE has changed the limits.}
+            hotlistRepaired: {const: false, description: Waiting consumers may notice the change late.}
+            warning: {type: string}
     PauseRequest:
       type: object
       properties:

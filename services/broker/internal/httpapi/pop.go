@@ -153,7 +153,11 @@ func replayOf(original *settle.Original) []byte {
 
 // Finish implements deliver.Encoder.
 func (*popJSON) Finish(dst []byte, r *deliver.Result) []byte {
-	return wire.AppendPopEndDamaged(dst, r.PopHeader, r.Damaged)
+	dst = wire.AppendPopEndDamaged(dst, r.PopHeader, r.Damaged)
+	if r.RateLimited {
+		dst = append(dst[:len(dst)-1], `,"rateLimited":true}`...)
+	}
+	return dst
 }
 
 // popBody returns the body for the outcome of a pop; releasing it releases the result. A report on

@@ -102,6 +102,8 @@ type Claimed struct {
 	Oversize   int64             // the size of blobs that exceeded the limit and were handed back
 	Failed     bool
 	Unsure     bool // it failed, but may have taken the lease
+
+	RateLimited bool // only a hint for the client, so a peer may drop it
 }
 
 // Ack completes messages of one lease.

@@ -74,3 +74,31 @@ test("the overview, the group and the partition say that a lease keeps expiring,
   await act(page, main, "Skip", "Moves 1 message", "Skipped message #0");
   await expect(summary).toContainText("Nothing is pending");
 });
+
+test("sets, shows and removes the rate limits of a group", async ({ page }) => {
+  const queue = await waiting(["ada"]);
+  const main = page.getByRole("main");
+  const dialog = page.getByRole("dialog");
+  const rate = dialog.getByLabel("Messages per second for each partition");
+  const save = async (result: string) => {
+    await dialog.getByRole("button", { name: "Save" }).click();
+    await expect(dialog.getByRole("button", { name: "Close" })).toBeVisible();
+    await expect(dialog).toContainText(result);
+    await dialog.getByRole("button", { name: "Close" }).click();
+  };
+  await page.goto(address("group", { queue, group: "billing" }));
+  await main.getByRole("button", { name: "Rate limits" }).click();
+  await dialog.getByLabel("Burst for the group").fill("3");
+  await expect(dialog).toContainText("The burst for the group needs a rate.");
+  await dialog.getByLabel("Messages per second for the group").fill("0.01");
+  await rate.fill("5");
+  await expectAccessible(page);
+  await save("for the group, and 5 per second for each partition.");
+  await expect(main).toContainText("More consumers cannot exceed that.");
+
+  await main.getByRole("button", { name: "Rate limits" }).click();
+  await expect(rate).toHaveValue("5");
+  for (const input of await dialog.getByRole("spinbutton").all()) await input.fill("");
+  await save("The group has no rate limits.");
+  await expect(main).not.toContainText("More consumers cannot exceed that.");
+});

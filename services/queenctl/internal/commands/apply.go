@@ -42,6 +42,8 @@ webhooks, as the documents of a file say.
   name: billing
   queue: orders
   start-at: beginning    # or end, or a time
+  limits:                # they stay if this is omitted; {} removes them
+    partitionRatePerSecond: 5
   ---
   kind: Webhook
   name: shipping         # its group

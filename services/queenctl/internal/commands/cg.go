@@ -52,6 +52,8 @@ func newGroupList(a *app) *cobra.Command {
 				output.Column{Header: "START", Path: "subscriptionMode", Wide: true},
 				output.Column{Header: "CONFLATION", Path: "conflation", Wide: true},
 				output.Column{Header: "CONSUMERS", Path: "consumers"},
+				output.Column{Header: "RATE", Path: "limits.ratePerSecond", Wide: true},
+				output.Column{Header: "PARTITION RATE", Path: "limits.partitionRatePerSecond", Wide: true},
 			)
 		},
 	}
@@ -59,20 +61,24 @@ func newGroupList(a *app) *cobra.Command {
 	return cmd
 }
 
-// withConsumers adds to each group whether its consumers are polling, which only the paged list tells.
+// withConsumers adds to each group whether its consumers are polling, and its limits. Only the paged list tells those.
 func (a *app) withConsumers(ctx context.Context, queue string, rows iter.Seq2[client.Original, error]) iter.Seq2[client.Original, error] {
 	return func(yield func(client.Original, error) bool) {
-		states := map[client.Scope]string{}
+		groups := map[client.Scope]client.Group{}
 		for group, err := range a.client.Groups(ctx, client.GroupFilter{Queue: queue, Sort: "name"}) {
 			if err != nil && !errors.Is(err, client.ErrNotFound) {
 				a.hint("the state of the consumers is missing: " + err.Error())
 			}
-			states[client.Scope{Queue: group.Queue, Group: group.Name}] = group.Consumers
+			groups[client.Scope{Queue: group.Queue, Group: group.Name}] = group
 		}
 		for row, err := range rows {
 			names := gjson.GetManyBytes(row.Raw, "queueName", "name")
-			if state := states[client.Scope{Queue: names[0].Str, Group: names[1].Str}]; state != "" {
-				row.Raw = withMember(row.Raw, "consumers", state)
+			group := groups[client.Scope{Queue: names[0].Str, Group: names[1].Str}]
+			if group.Consumers != "" {
+				row.Raw = withMember(row.Raw, "consumers", group.Consumers)
+			}
+			if group.Limits != (client.Limits{}) {
+				row.Raw = withMember(row.Raw, "limits", group.Limits)
 			}
 			if !yield(row, err) {
 				return
@@ -156,7 +162,7 @@ func newGroupDelete(a *app) *cobra.Command {
 	}
 	confirm := addYes(cmd)
 	addNameFlag(cmd, &queue, "queue", "delete the group only from this queue")
-	metadata := cmd.Flags().Bool("metadata", true, "also delete the group's starting position and pauses")
+	metadata := cmd.Flags().Bool("metadata", true, "also delete the group's starting position, pauses and limits")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		scope := client.Scope{Queue: queue, Group: args[0]}
 		what := describeScope(scope)

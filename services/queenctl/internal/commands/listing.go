@@ -72,11 +72,12 @@ func printList[T brokerResult](a *app, list iter.Seq2[T, error], window listWind
 }
 
 // withMember sets a member of a JSON object that is not empty. A new member comes first.
-func withMember(object json.RawMessage, name, value string) json.RawMessage {
+func withMember(object json.RawMessage, name string, value any) json.RawMessage {
 	if old := gjson.GetBytes(object, name); old.Exists() {
-		return slices.Concat(object[:old.Index], gjson.AppendJSONString(nil, value), object[old.Index+len(old.Raw):])
+		text, _ := json.Marshal(value) // strings and decoded JSON always encode
+		return slices.Concat(object[:old.Index], text, object[old.Index+len(old.Raw):])
 	}
-	member, _ := json.Marshal(map[string]string{name: value}) // strings always encode
+	member, _ := json.Marshal(map[string]any{name: value})
 	return slices.Concat(member[:len(member)-1], []byte(","), object[1:])
 }
 

@@ -26,8 +26,8 @@ func newQueueExport(a *app) *cobra.Command {
 		Short: "Write the definitions of queues, for apply",
 		Long: `Write the definitions of the named queues, or of all, as the documents that "apply"
 reads. Each has the labels and all options, so it gives the same queue under any defaults.
-That of an SQS queue also has its attributes and tags. The format is YAML unless -o names another.
-The exit code is 4 if there is no queue.
+That of an SQS queue also has its attributes and tags. A document follows for each group with
+rate limits. The format is YAML unless -o names another. The exit code is 4 if there is no queue.
 
 For the messages of a queue, see "queenctl export", and for its webhooks "webhook export".`,
 		Example: `  queenctl queue export > queues.yaml
@@ -50,13 +50,18 @@ For the messages of a queue, see "queenctl export", and for its webhooks "webhoo
 	return cmd
 }
 
-func (a *app) definitions(ctx context.Context, names []string, filter client.QueueFilter) (definitions []manifest.Definition, err error) {
+func (a *app) definitions(ctx context.Context, names []string, filter client.QueueFilter) (definitions []any, err error) {
 	err = a.eachQueue(ctx, names, filter, func(queue client.Queue) error {
 		definition, err := manifest.Define(ctx, a.client, queue)
 		definitions = append(definitions, definition)
 		if isUnknownRoute(err) {
 			a.out.Warnf("only the native options of the SQS queue %q are exported, because the broker is too old to show its attributes", queue.Name)
-			return nil
+		} else if err != nil {
+			return err
+		}
+		groups, err := manifest.DefineLimits(ctx, a.client, queue.Name)
+		for _, group := range groups {
+			definitions = append(definitions, group)
 		}
 		return err
 	})

@@ -31,11 +31,21 @@ func (s *Step) planGroup(ctx context.Context, c *client.Client, documents []Docu
 			return err
 		}
 	}
-	at := s.document.Position
-	if at.Text == "" {
-		s.Warnings = []string{"without start-at there is nothing to do, because a group's first pop creates it"}
+	if s.document.Position.Text != "" {
+		if err := s.planPosition(ctx, c, documents); err != nil {
+			return err
+		}
+	} else if s.document.Limits == nil {
+		s.Warnings = []string{"without start-at or limits there is nothing to do, because a group's first pop creates it"}
+	}
+	if s.document.Limits == nil {
 		return nil
 	}
+	return s.planLimits(ctx, c)
+}
+
+func (s *Step) planPosition(ctx context.Context, c *client.Client, documents []Document) error {
+	at := s.document.Position
 	exists, others, err := s.readGroups(ctx, c)
 	if err != nil || exists && at.OnlyNew {
 		return err
@@ -71,7 +81,7 @@ func (s *Step) readGroups(ctx context.Context, c *client.Client) (exists bool, o
 		case err != nil && !errors.Is(err, client.ErrNotFound):
 			return false, nil, err
 		case group.Name == s.Name:
-			exists = !group.Paused || group.Partitions > 0 // a pause alone also lists a group
+			exists = group.Partitions > 0 || !group.Paused && (group.Limits == client.Limits{} || !group.LastPollAt.IsZero()) // a pause or a limit alone also lists a group
 		case err == nil:
 			others = append(others, group.Name)
 		}
@@ -91,7 +101,13 @@ func (s *Step) warnAboutMove(preview client.SeekPreview) {
 	}
 }
 
+// applyGroup sets the limits first, so that they hold for what a seek delivers again.
 func (s *Step) applyGroup(ctx context.Context, c *client.Client) error {
+	if s.document.Limits != nil {
+		if err := s.applyLimits(ctx, c); err != nil {
+			return err
+		}
+	}
 	if s.Seek == nil {
 		return nil
 	}

@@ -92,7 +92,7 @@ func numberBetween(lowest, highest float64) func(*yaml.Node) (any, error) {
 		if number, err := readNumber(n); err == nil && number >= lowest && number <= highest {
 			return number, nil
 		}
-		return nil, fmt.Errorf("it must be a number from %g to %.0f", lowest, highest)
+		return nil, fmt.Errorf("it must be a number from %s to %.0f", strconv.FormatFloat(lowest, 'f', -1, 64), highest)
 	}
 }
 

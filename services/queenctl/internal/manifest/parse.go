@@ -48,6 +48,8 @@ type Document struct {
 	Queue string
 	// Position is the start-at or seek-to of a ConsumerGroup.
 	Position Position
+	// Limits are the rate limits of a ConsumerGroup, as float64. If they are nil, they stay as they are.
+	Limits map[string]any
 
 	// SQS has the attributes and tags of a Queue. If it is nil, they stay as they are.
 	SQS *client.SQSDefinition
@@ -180,7 +182,7 @@ func (p *parser) queue(d *Document, fields []field) {
 		if similar.Fold(key) == "url" {
 			return `it needs "kind: Webhook"`
 		}
-		if _, ok := find(key, []string{"queue", "start-at", "seek-to"}); ok {
+		if _, ok := find(key, []string{"queue", "start-at", "seek-to", "limits"}); ok {
 			return `it needs "kind: ConsumerGroup", and a queue's name is in "name"`
 		}
 		return hintAtConfig(key)
@@ -261,9 +263,17 @@ func withoutState(fields []field) []field {
 }
 
 func (p *parser) group(d *Document, fields []field) {
-	known := p.known(fields, "key", []string{"kind", "name", "queue", "start-at", "seek-to"}, func(string) string { return "" })
+	known := p.known(fields, "key", []string{"kind", "name", "queue", "start-at", "seek-to", "limits"}, func(key string) string {
+		if _, ok := find(key, optionNames(limitOptions)); ok {
+			return `put it below "limits"`
+		}
+		return ""
+	})
 	d.Name = p.name(d, known, "name")
 	d.Queue = p.name(d, known, "queue")
+	if f, ok := known["limits"]; ok && !isNull(f.value) {
+		d.Limits = p.limits(f)
+	}
 	for _, key := range []string{"start-at", "seek-to"} {
 		switch f, ok := known[key]; {
 		case !ok || isNull(f.value):

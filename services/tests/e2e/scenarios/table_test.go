@@ -31,6 +31,7 @@ func scenarios() []scenario {
 		{"deep partitions beside a new one", nil, deepPartitions},
 		{"a pause of the group", nil, pause("", 0)},
 		{"a pause of a partition", nil, pause("a", 1)},
+		{"a slow handler under a rate limit", nil, lateUnderALimit},
 		{"a stop", nil, stop(false)},
 		{"a stop that cancels", nil, stop(true)},
 		{"a rejected consumer", nil, rejectedConsumer},

@@ -133,3 +133,18 @@ func TestLongPartitionDoesNotHoldUpTheOthers(t *testing.T) {
 		return len(slices.DeleteFunc(h.Deliveries(), func(d harness.Delivery) bool { return d.Offset > 0 })) == 3
 	})
 }
+
+func TestTheLimitsOfTheGroupApplyToItsWebhook(t *testing.T) {
+	t.Parallel()
+	h := newHook(t, harness.Shared(t).Client, quickRetries, failFirstAttempts)
+	limits := h.groupPath() + "/limits"
+	require.Equal(t, 200, h.client.Put(t, limits, `{"partitionRatePerSecond":0.001,"partitionBurst":4}`).Status)
+	h.fill(t, 2, 5)
+	h.Await(t, 8)
+	h.requireOnly(t, 8)
+
+	since := time.Now()
+	require.Equal(t, 200, h.client.Put(t, limits, `{"ratePerSecond":10,"burst":1}`).Status)
+	h.AwaitInOrder(t, 10)
+	requireRate(t, h.Deliveries()[8:], since, 10)
+}

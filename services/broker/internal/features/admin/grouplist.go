@@ -11,8 +11,10 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // GroupStates are the states of a group.
@@ -21,16 +23,31 @@ var GroupStates = []string{"halted", "paused", "lagging", "pending", "caught_up"
 // GroupSorts are the orders of the list. The first is the default.
 var GroupSorts = []string{"worst", "pending", "name"}
 
+// GroupSummary is the backlog of one group in one queue.
+type GroupSummary struct {
+	store.GroupSummary
+	Limits map[string]*float64 `json:"limits,omitempty"` // nil without rate limits
+}
+
 // GroupListStore computes the figures.
 type GroupListStore interface {
-	GroupSummaries(ctx context.Context, tenant uuid.UUID, queue string) ([]store.GroupSummary, error)
+	GroupSummaries(ctx context.Context, tenant uuid.UUID, queue string) ([]GroupSummary, error)
+}
+
+// GroupDatabase is the GroupListStore of a broker.
+type GroupDatabase struct{ DB *pgdb.DB }
+
+// GroupSummaries returns the groups of one queue or, if queue is empty, of all queues, in no order.
+func (d GroupDatabase) GroupSummaries(ctx context.Context, tenant uuid.UUID, queue string) (groups []GroupSummary, err error) {
+	err = sqlcall.For(d.DB, tenant).Row(ctx, "sum groups", `SELECT queen.log_group_summaries_v1($1, NULLIF($2, ''))`, []any{tenant, queue}, &groups)
+	return groups, err
 }
 
 // GroupList filters, sorts and pages the consumer groups of a tenant. It is safe for concurrent use. The stored
 // statistics have none per group, so the list of all queues is computed from every cursor of the tenant, and reused.
 type GroupList struct {
 	store  GroupListStore
-	recent *dbcall.Cache[uuid.UUID, []store.GroupSummary]
+	recent *dbcall.Cache[uuid.UUID, []GroupSummary]
 }
 
 const (
@@ -39,11 +56,11 @@ const (
 	groupListTenants = 64
 )
 
-type groupSnapshot = dbcall.Cached[[]store.GroupSummary]
+type groupSnapshot = dbcall.Cached[[]GroupSummary]
 
 // NewGroupList returns a GroupList that reads from s.
 func NewGroupList(s GroupListStore) *GroupList {
-	return &GroupList{s, dbcall.NewCache[uuid.UUID, []store.GroupSummary](groupListTenants, groupListReuseMax)}
+	return &GroupList{s, dbcall.NewCache[uuid.UUID, []GroupSummary](groupListTenants, groupListReuseMax)}
 }
 
 // Reset drops the lists that were kept for reuse.
@@ -62,12 +79,12 @@ type GroupQuery struct {
 
 // GroupPage is the response to a GroupQuery.
 type GroupPage struct {
-	Groups     []store.GroupSummary `json:"groups"`
-	Total      int                  `json:"total"`
-	States     map[string]int       `json:"states"`
-	ComputedAt string               `json:"computedAt"`
-	StatsAge   int                  `json:"statsAge"`
-	Next       string               `json:"next,omitempty"`
+	Groups     []GroupSummary `json:"groups"`
+	Total      int            `json:"total"`
+	States     map[string]int `json:"states"`
+	ComputedAt string         `json:"computedAt"`
+	StatsAge   int            `json:"statsAge"`
+	Next       string         `json:"next,omitempty"`
 }
 
 // Page returns one page of a tenant's groups.
@@ -77,7 +94,7 @@ func (l *GroupList) Page(ctx context.Context, tenant uuid.UUID, q GroupQuery) (G
 		return GroupPage{}, s.Err
 	}
 	page := GroupPage{
-		Groups: []store.GroupSummary{}, States: map[string]int{},
+		Groups: []GroupSummary{}, States: map[string]int{},
 		ComputedAt: s.Began.UTC().Format("2006-01-02T15:04:05.000Z"), StatsAge: int(time.Since(s.Began).Seconds()),
 	}
 	for _, state := range GroupStates {
@@ -97,7 +114,7 @@ func (l *GroupList) Page(ctx context.Context, tenant uuid.UUID, q GroupQuery) (G
 			page.Groups = append(page.Groups, g)
 		}
 	}
-	slices.SortFunc(page.Groups, func(a, b store.GroupSummary) int { return keyOf(a, q.Sort).compare(keyOf(b, q.Sort)) })
+	slices.SortFunc(page.Groups, func(a, b GroupSummary) int { return keyOf(a, q.Sort).compare(keyOf(b, q.Sort)) })
 	if len(page.Groups) > q.Limit {
 		page.Groups = page.Groups[:q.Limit]
 		page.Next = keyOf(page.Groups[q.Limit-1], q.Sort).token()
@@ -111,7 +128,7 @@ func (l *GroupList) Page(ctx context.Context, tenant uuid.UUID, q GroupQuery) (G
 // read returns the groups of one queue, which are always live, or those of all queues.
 func (l *GroupList) read(ctx context.Context, tenant uuid.UUID, queue string) groupSnapshot {
 	s := groupSnapshot{Began: time.Now()}
-	read := func() ([]store.GroupSummary, error) { return l.store.GroupSummaries(ctx, tenant, queue) }
+	read := func() ([]GroupSummary, error) { return l.store.GroupSummaries(ctx, tenant, queue) }
 	if queue == "" {
 		return l.recent.Get(ctx, tenant, func(last groupSnapshot) bool { return last.Err == nil && s.Began.Sub(last.Began) < last.Reuse }, read)
 	}
@@ -126,7 +143,7 @@ type GroupKey struct {
 	Queue string   `json:"q"`
 }
 
-func keyOf(g store.GroupSummary, sort string) GroupKey {
+func keyOf(g GroupSummary, sort string) GroupKey {
 	k := GroupKey{Name: g.Name, Queue: g.Queue}
 	switch sort {
 	case "name":

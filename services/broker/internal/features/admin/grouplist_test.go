@@ -19,10 +19,10 @@ type slowStore struct {
 	calls int64
 }
 
-func (s *slowStore) GroupSummaries(context.Context, uuid.UUID, string) ([]store.GroupSummary, error) {
+func (s *slowStore) GroupSummaries(context.Context, uuid.UUID, string) ([]admin.GroupSummary, error) {
 	time.Sleep(s.takes)
 	s.calls++
-	return []store.GroupSummary{{Name: "g", Queue: "q", State: "pending", Pending: s.calls}}, nil
+	return []admin.GroupSummary{{GroupSummary: store.GroupSummary{Name: "g", Queue: "q", State: "pending", Pending: s.calls}}}, nil
 }
 
 func TestAListIsReusedForATimeThatGrowsWithItsCost(t *testing.T) {

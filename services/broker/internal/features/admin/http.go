@@ -18,7 +18,7 @@ import (
 
 // Build returns the Service and adds its routes. sp is nil without a spool.
 func Build(c *core.Core, api *httpapi.API, sp *spool.Spool) *Service {
-	heads, groups := &Heads{c}, NewGroupList(c.Store)
+	heads, groups := &Heads{c}, NewGroupList(GroupDatabase{c.DB.DB})
 	c.OnReset(groups.Reset)
 	s := New(Deps{
 		DB: c.DB.DB, Queues: c.Store, Groups: c.Store, DeadLetters: c.Store, Heads: heads, Modes: c.Modes, Switches: c.Quotas,
@@ -58,6 +58,7 @@ type Routes struct {
 func (a *Routes) Register() {
 	a.addGroupRoutes()
 	a.addCursorRoutes()
+	a.addLimitRoutes()
 	a.addDeadLetterRoutes()
 	a.addDefaultsRoutes()
 	a.addModeRoutes()

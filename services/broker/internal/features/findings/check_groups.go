@@ -8,10 +8,11 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 )
 
 type group struct {
-	store.GroupSummary
+	admin.GroupSummary
 	// The first halted partition and its error are read only for the groups that a report lists.
 	haltedPartition, haltError string
 }
@@ -36,11 +37,11 @@ func (g *group) backlog() string {
 
 // loadGroups returns the halted groups first, and otherwise the furthest behind.
 func (c *checker) loadGroups(ctx context.Context) ([]*group, error) {
-	summaries, err := c.Store.GroupSummaries(ctx, c.tenant, "")
+	summaries, err := admin.GroupDatabase{DB: c.DB.DB}.GroupSummaries(ctx, c.tenant, "")
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(summaries, func(a, b store.GroupSummary) int {
+	slices.SortFunc(summaries, func(a, b admin.GroupSummary) int {
 		return cmp.Or(cmp.Compare(b.PartitionsHalted, a.PartitionsHalted), cmp.Compare(a.LagRank, b.LagRank),
 			cmp.Compare(a.Name, b.Name), cmp.Compare(a.Queue, b.Queue))
 	})
@@ -143,6 +144,8 @@ func lagging(g *group, w *webhook) Finding {
 	if g.PartitionsWaiting > 0 {
 		f.Detail = fmt.Sprintf("It waits to retry in %s.", counted(g.PartitionsWaiting, "partition"))
 		f.Advice = fmt.Sprintf("See the errors with `queenctl stuck %[1]s`. After a repair, retry now with `queenctl resume %[1]s --waiting`.", g.args())
+	} else if g.Limits != nil && g.Consumers != "none" {
+		f.Advice = fmt.Sprintf("It has rate limits, so more consumers may not help. See them with `queenctl limits get %s`.", g.args())
 	} else if w != nil {
 		f.Advice = fmt.Sprintf("A webhook delivers its messages. See its state, concurrency and rate with `queenctl webhook get %s`.", w.args())
 	} else if g.Consumers == "none" {

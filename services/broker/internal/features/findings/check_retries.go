@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -30,7 +29,8 @@ func (c *checker) expiring(ctx context.Context) (map[groupKey]bool, error) {
 	found := map[groupKey]bool{}
 	for _, e := range groups {
 		found[groupKey{e.Queue, e.Group}] = true
-		g := group{GroupSummary: store.GroupSummary{Queue: e.Queue, Name: e.Group}}
+		var g group
+		g.Queue, g.Name = e.Queue, e.Group
 		f := Finding{
 			Kind: "expiring", Severity: Error, Queue: e.Queue, Group: e.Group,
 			Problem: fmt.Sprintf("%s gets the same messages again and again in %s, because the lease keeps expiring.", g.title(), counted(e.Partitions, "partition")),

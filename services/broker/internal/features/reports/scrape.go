@@ -39,12 +39,19 @@ type ScrapeStore interface {
 	PrometheusMetrics(ctx context.Context, maxQueues int) (store.PrometheusMetrics, error)
 	// ExpiringGroups lists the groups whose leases keep expiring.
 	ExpiringGroups(ctx context.Context, maxQueues int) ([]ExpiringGroup, error)
+	LimitedGroups(ctx context.Context, maxQueues int) ([]LimitedGroup, error)
 }
 
 // ExpiringGroup counts the partitions in which the leases of a group keep expiring.
 type ExpiringGroup struct {
 	Queue, Group string
 	Partitions   int64
+}
+
+// LimitedGroup has the rate limits of a group, each 0 if it lacks it.
+type LimitedGroup struct {
+	Queue, Group        string
+	Rate, PartitionRate float64
 }
 
 // scrapeDatabase is the ScrapeStore of a broker.
@@ -57,6 +64,11 @@ type scrapeDatabase struct {
 func (d scrapeDatabase) ExpiringGroups(ctx context.Context, maxQueues int) ([]ExpiringGroup, error) {
 	return sqlcall.Rows[ExpiringGroup](ctx, sqlcall.ForAll(d.db), "count expiring leases",
 		`SELECT r_queue, r_group, r_partitions FROM queen.group_expiring_v1($1, $2)`, maxQueues, max(maxQueues, 1))
+}
+
+func (d scrapeDatabase) LimitedGroups(ctx context.Context, maxQueues int) ([]LimitedGroup, error) {
+	return sqlcall.Rows[LimitedGroup](ctx, sqlcall.ForAll(d.db), "list rate limits",
+		`SELECT r_queue, r_group, r_rate, r_partition_rate FROM queen.group_limits_v1($1, $2)`, maxQueues, max(maxQueues, 1))
 }
 
 // ScrapeDeps holds the dependencies of a Scrape.
@@ -146,8 +158,12 @@ func (s *Scrape) refresh(ctx context.Context) error {
 	if err == nil {
 		expiring, err = s.Store.ExpiringGroups(ctx, s.maxQueues)
 	}
+	var limited []LimitedGroup
 	if err == nil {
-		s.last.Store(&reading{time.Now(), newSnapshot(&m, expiring), namesOf(&m)})
+		limited, err = s.Store.LimitedGroups(ctx, s.maxQueues)
+	}
+	if err == nil {
+		s.last.Store(&reading{time.Now(), newSnapshot(&m, expiring, limited), namesOf(&m)})
 		return nil
 	}
 	s.last.Store(&reading{at: time.Now(), shown: last.shown})
@@ -200,6 +216,7 @@ type snapshot struct {
 	staging          store.StagingMetrics
 	suspended        map[string]map[string]int64
 	expiring         []ExpiringGroup
+	limited          []LimitedGroup
 }
 
 type rate struct {
@@ -212,9 +229,9 @@ type deadLetterCount struct {
 	queue metric.MeasurementOption
 }
 
-func newSnapshot(m *store.PrometheusMetrics, expiring []ExpiringGroup) *snapshot {
+func newSnapshot(m *store.PrometheusMetrics, expiring []ExpiringGroup, limited []LimitedGroup) *snapshot {
 	s := &snapshot{
-		cluster: m.Cluster, staging: m.Staging, suspended: m.Suspended, expiring: expiring,
+		cluster: m.Cluster, staging: m.Staging, suspended: m.Suspended, expiring: expiring, limited: limited,
 		rates: make([]rate, len(m.Rates)), deadLetters: make([]deadLetterCount, len(m.DeadLetters)),
 	}
 	for i := range m.Rates {

@@ -19,6 +19,7 @@ type instruments struct {
 	stagedAge, scheduleLate metric.Float64Observable
 
 	suspended, expiring metric.Int64Observable
+	rateLimit           metric.Float64Observable
 
 	parked, healthy metric.Int64Observable
 }
@@ -69,6 +70,7 @@ func newInstruments(g *meters.Group) *instruments {
 		scheduleLate:     g.Float("queen.schedules.oldest_late", "s", "How late the most overdue schedule is."),
 		suspended:        g.Int("queen.tenants.suspended", "", "Tenants that are not active, by state and cause."),
 		expiring:         g.Int("queen.consumer_group.expiring_partitions", "", "Partitions in which the lease of a consumer group keeps expiring. Other groups have no series."),
+		rateLimit:        g.Float("queen.consumer_group.rate_limit", "", "Messages per second that a consumer group may get, as a whole or in each partition. Other groups have no series."),
 		parked:           g.Int("queen.parked_long_polls", "", "Pops that wait at this broker, by queue."),
 		healthy:          g.Int("queen.file_buffer_db_healthy", "", "1 while this broker can reach the database."),
 	}
@@ -107,6 +109,13 @@ func (in *instruments) observe(s *snapshot, o metric.Observer) {
 	in.observeTenants(o, s)
 	for _, e := range s.expiring {
 		o.ObserveInt64(in.expiring, e.Partitions, meters.Labels("queue", e.Queue, "group", e.Group))
+	}
+	for _, l := range s.limited {
+		for scope, rate := range map[string]float64{"group": l.Rate, "partition": l.PartitionRate} {
+			if rate > 0 {
+				o.ObserveFloat64(in.rateLimit, rate, meters.Labels("queue", l.Queue, "group", l.Group, "scope", scope))
+			}
+		}
 	}
 	o.ObserveInt64(in.totalDeadLetters, s.totalDeadLetters, cluster)
 	for i := range s.deadLetters {

@@ -31,6 +31,8 @@ type database struct {
 	maxQueues int // the maxQueues argument
 }
 
+func (*database) LimitedGroups(context.Context, int) ([]reports.LimitedGroup, error) { return nil, nil }
+
 func (*database) ExpiringGroups(context.Context, int) ([]reports.ExpiringGroup, error) {
 	return nil, nil
 }

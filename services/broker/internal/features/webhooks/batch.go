@@ -9,8 +9,12 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
-// sendWithin is how long after its pop the request of a message may begin. The package comment says why.
-const sendWithin = time.Second
+const (
+	// sendWithin is how long after its pop the request of a message may begin. The package comment says why.
+	sendWithin = time.Second
+	// sendLimitedWithin replaces it for a group with rate limits, which count deliveries and must space the requests.
+	sendLimitedWithin = 100 * time.Millisecond
+)
 
 // message is a popped message. One that the filter rejects has no payload.
 type message struct {
@@ -33,12 +37,12 @@ type batch struct {
 }
 
 // batchesOf splits the result of a pop by partition. The payloads still refer to the result.
-func batchesOf(popped *deliver.Result, e *endpoint, now time.Time) (batches []*batch) {
+func batchesOf(popped *deliver.Result, e *endpoint, deadline time.Time) (batches []*batch) {
 	var b *batch
 	for i := range popped.Messages() {
 		p := &popped.Messages()[i]
 		if b == nil || b.partitionID != p.PartitionID {
-			b = &batch{partitionID: p.PartitionID, lease: popped.LeaseID, deadline: now.Add(sendWithin)}
+			b = &batch{partitionID: p.PartitionID, lease: popped.LeaseID, deadline: deadline}
 			batches = append(batches, b)
 		}
 		original, headers := settle.SplitOriginal(p.TransactionID, p.Headers)

@@ -21,7 +21,19 @@ type demand struct {
 	popped    float64 // recent messages
 	unskipped float64 // those among them that passed the filter
 	bytes     int64   // the average size of the latter in the last pop
+	limited   bool    // the last pop counted against the group's rate limits
 }
+
+// within returns how long after its pop the request of a message may begin.
+func (d *demand) within() time.Duration {
+	if d.limited {
+		return sendLimitedWithin
+	}
+	return sendWithin
+}
+
+// ahead returns how long before its turn under the webhook's own rate a message is popped.
+func (d *demand) ahead() time.Duration { return d.within() / 2 }
 
 // responded records a request. Only successes lead to prefetching, since a failure hands the rest of its batch back.
 func (d *demand) responded(now time.Time, elapsed time.Duration, success bool) {
@@ -36,15 +48,18 @@ func (d *demand) responded(now time.Time, elapsed time.Duration, success bool) {
 
 // prefetch returns how many messages should wait for a place. It soon falls to 0 if the endpoint hangs.
 func (d *demand) prefetch(now time.Time) float64 {
+	if d.limited {
+		return 0
+	}
 	return d.recent * math.Exp(-float64(now.Sub(d.recentAt))/float64(prefetchFor))
 }
 
-// depth returns how many messages of one partition can be sent in a third of sendWithin.
+// depth returns how many messages of one partition can be sent in a third of the time for that.
 func (d *demand) depth() int {
 	if d.latency == 0 {
 		return 1
 	}
-	return int(min(max(sendWithin/3/d.latency, 1), maxPopSize))
+	return int(min(max(d.within()/3/d.latency, 1), maxPopSize))
 }
 
 // record takes note of the batches of a pop.

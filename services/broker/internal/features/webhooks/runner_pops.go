@@ -17,8 +17,6 @@ const (
 	maxPops = 8
 	// popPause follows a pop that failed, that maintenance ended at once, or whose messages found no memory.
 	popPause = 500 * time.Millisecond
-	// popAhead is how long before its turn under a rate limit a message is popped.
-	popAhead = sendWithin / 2
 	// modeRegistered keeps a pop from creating the queue or the group again after their deletion.
 	modeRegistered = "registered"
 
@@ -46,7 +44,7 @@ func (p *pops) endWait() {
 
 func (r *runner) popIfNeeded(ctx context.Context, now time.Time) {
 	for p := &r.pops; (p.running == 0 || p.backlog && p.running < maxPops) && len(r.acks.items) < maxWaitingAcks; {
-		if from := later(p.notBefore, r.throttle.next().Add(-popAhead)); from.After(now) {
+		if from := later(p.notBefore, r.throttle.next().Add(-r.demand.ahead())); from.After(now) {
 			r.wakeBy(from)
 			return
 		}
@@ -90,7 +88,7 @@ func (r *runner) startPop(ctx context.Context, now time.Time, wanted int) {
 // requestsWanted returns for how many requests the runner should pop now. It waits until half of its
 // messages are gone, so that pops stay large.
 func (r *runner) requestsWanted(now time.Time) int {
-	target := min(r.endpoint.Concurrency-r.inFlight+int(r.demand.prefetch(now)), r.throttle.allows(now, popAhead))
+	target := min(r.endpoint.Concurrency-r.inFlight+int(r.demand.prefetch(now)), r.throttle.allows(now, r.demand.ahead()))
 	coming := r.waiting + r.pops.requests
 	if coming > target/2 {
 		return 0
@@ -137,10 +135,11 @@ func (r *runner) reportPop(ctx context.Context, popped *deliver.Result, err erro
 
 // accept takes over the messages of a pop, and reports whether it kept any. Without send, it hands all back.
 func (r *runner) accept(ctx context.Context, popped *deliver.Result, at time.Time, send bool) (kept bool) {
-	batches := batchesOf(popped, r.endpoint, at)
-	if len(batches) == 0 {
+	if len(popped.Messages()) == 0 {
 		return false
 	}
+	r.demand.limited = popped.RateLimited
+	batches := batchesOf(popped, r.endpoint, at.Add(r.demand.within()))
 	r.demand.record(batches)
 	r.leases[popped.LeaseID] = &messageLease{batches: len(batches), renewAt: at.Add(renewEvery)}
 	for _, b := range batches {

@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 )
 
 // The defaults of the settings. The retries last about 21 hours.
@@ -73,12 +74,12 @@ func ReadPutRequest(body []byte) (*PutRequest, wire.Warnings, error) {
 	s.TimeoutMs = f.Int("timeoutMs", defaultTimeoutMs, 1, maxTimeoutMs)
 	s.Concurrency = f.Int("concurrency", defaultConcurrency, 1, maxConcurrency)
 	if f.Given("ratePerSecond") {
-		s.RatePerSecond = new(readNumber(f, "ratePerSecond", 0, minRatePerSecond, maxRatePerSecond))
+		s.RatePerSecond = new(entry.Number(f, "ratePerSecond", 0, minRatePerSecond, maxRatePerSecond))
 	}
 	s.Filter = readFilter(f)
 	s.RetryLimit = f.Int("retryLimit", defaultRetryLimit, 0, maxRetryLimit)
 	s.RetryDelay = f.Int("retryDelay", defaultRetryDelay, 0, maxRetryDelay)
-	s.RetryBackoff = readNumber(f, "retryBackoff", defaultRetryBackoff, 1, maxRetryBackoff)
+	s.RetryBackoff = entry.Number(f, "retryBackoff", defaultRetryBackoff, 1, maxRetryBackoff)
 	s.RetryMaxDelay = f.Int("retryMaxDelay", defaultRetryMaxDelay, 0, maxRetryDelay)
 	s.OnExhausted = cmp.Or(f.Word("onExhausted", "halt", "dlq"), "halt")
 	if f.Given("retryDelay") && s.RetryDelay > s.RetryMaxDelay {
@@ -123,18 +124,6 @@ func readSubscriptionMode(f *wire.Fields) string {
 		return wire.ModeAll
 	}
 	return wire.ModeNew
-}
-
-// readNumber is like Fields.Int for a number that may have a fraction.
-func readNumber(f *wire.Fields, name string, fallback, lowest, highest float64) float64 {
-	if !f.Given(name) {
-		return fallback
-	}
-	if n, err := strconv.ParseFloat(strings.Trim(string(f.Raw(name)), `" `), 64); err == nil && lowest <= n && n <= highest {
-		return n
-	}
-	f.Invalid(name, fmt.Sprintf("a number from %g to %.0f", lowest, highest))
-	return fallback
 }
 
 // oldSecretSigns is how long the previous secret also signs after a change.

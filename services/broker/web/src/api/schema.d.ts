@@ -843,6 +843,29 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/consumer-groups/{group}/queues/{queue}/limits": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read the rate limits of a group */
+        get: operations["getLimits"];
+        /**
+         * Replace the rate limits of a group
+         * @description In any interval of t seconds, at most `burst + rate × t` messages are delivered, over all brokers and with redeliveries.
+         *     At least one rate is required, and a burst needs its rate. The group need not exist yet. `__sqs__` is rejected.
+         */
+        put: operations["setLimits"];
+        post?: never;
+        /** Remove the rate limits of a group */
+        delete: operations["deleteLimits"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/consumer-groups/{group}/queues/{queue}/pause": {
         parameters: {
             query?: never;
@@ -3086,6 +3109,11 @@ export interface components {
              * @constant
              */
             conflationConflict?: true;
+            /**
+             * @description The messages count against a rate limit. Begin them at once or hand them back.
+             * @constant
+             */
+            rateLimited?: true;
             /** @description The limits of this pop. Present if the broker chose at least one of them. */
             autopilot?: {
                 partitions: number;
@@ -4605,6 +4633,7 @@ export interface components {
              * @description Up to 6 seconds behind. Null after a week without a pop.
              */
             lastPollAt: string | null;
+            limits?: components["schemas"]["Limits"];
             sqs?: components["schemas"]["SQSQueue"];
         };
         GroupPage: {
@@ -4805,6 +4834,30 @@ export interface components {
             offset?: number;
             /** @constant */
             updated: true;
+        };
+        Limits: {
+            /** @description Messages per second for the whole group. The minimum is one a day. */
+            ratePerSecond?: number | null;
+            /** @description How many of them may come at once. The default is one second's worth, and at least 1. */
+            burst?: number | null;
+            /** @description Messages per second for each partition by itself. */
+            partitionRatePerSecond?: number | null;
+            /** @description Like `burst`, for each partition. */
+            partitionBurst?: number | null;
+        };
+        GroupLimits: components["schemas"]["Limits"] & {
+            /** @constant */
+            success: true;
+            consumerGroup: string;
+            queueName: string;
+            /** @description Whether a PUT or a DELETE has changed the limits. */
+            changed?: boolean;
+            /**
+             * @description Waiting consumers may notice the change late.
+             * @constant
+             */
+            hotlistRepaired?: false;
+            warning?: string;
         };
         PauseRequest: {
             /**
@@ -8506,6 +8559,139 @@ export interface operations {
             408: components["responses"]["TooSlow"];
             413: components["responses"]["TooLarge"];
             415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    getLimits: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the group; at most 1024 bytes. */
+                group: components["parameters"]["groupInPath"];
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The limits, which are null if the group has none. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GroupLimits"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            /** @description There is no such queue. */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Unsuccessful"];
+                };
+            };
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    setLimits: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the group; at most 1024 bytes. */
+                group: components["parameters"]["groupInPath"];
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                /**
+                 * @example {
+                 *       "ratePerSecond": 100,
+                 *       "partitionRatePerSecond": 5
+                 *     }
+                 */
+                "application/json": components["schemas"]["Limits"];
+            };
+        };
+        responses: {
+            /** @description The new limits. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GroupLimits"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            /** @description There is no such queue. */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Unsuccessful"];
+                };
+            };
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    deleteLimits: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the group; at most 1024 bytes. */
+                group: components["parameters"]["groupInPath"];
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The group has no limits. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GroupLimits"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            /** @description There is no such queue. */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Unsuccessful"];
+                };
+            };
             429: components["responses"]["Overloaded"];
             500: components["responses"]["Failure"];
             503: components["responses"]["Unavailable"];

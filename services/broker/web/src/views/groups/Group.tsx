@@ -13,6 +13,7 @@ import { Cursors, FailingPartitions } from "./Cursors";
 import { ExpiringPartitions, useExpiring } from "./Expiring";
 import { DeleteGroup, PauseGroup } from "./GroupActions";
 import { GroupTable } from "./GroupTable";
+import { describeLimits, SetLimits } from "./Limits";
 import { ResumeGroup } from "./ResumeGroup";
 import { SeekAction } from "./SeekAction";
 import { states, type GroupSummary } from "./state";
@@ -87,6 +88,7 @@ function GroupInQueue({ group, queue }: { group: string; queue: string }) {
               failing={summary.partitionsHalted + summary.partitionsWaiting}
             />
             {!summary.paused && <PauseGroup group={group} queue={queue} />}
+            {!summary.sqs && <SetLimits group={group} queue={queue} />}
             {summary.partitions > 0 && <SeekAction group={group} queue={queue} />}
             <DeleteGroup group={group} queue={queue} />
           </>
@@ -124,6 +126,11 @@ function Details({ summary, isWebhook }: { summary: GroupSummary; isWebhook: boo
         <Notice tone="info">
           Queen delivers this group's messages to an HTTP endpoint, and clients cannot pop them.{" "}
           <a href={links.webhook(queue, group)}>Open its webhook</a>
+        </Notice>
+      )}
+      {summary.limits && (
+        <Notice tone="info">
+          Deliveries are limited to {describeLimits(summary.limits)}. More consumers cannot exceed that.
         </Notice>
       )}
       <Figures summary={summary} />

@@ -68,8 +68,8 @@ export function DeleteGroup({ group, queue }: { group: string; queue?: string })
             )}
             <p>
               Deletes the group's position in {counted(sum("partitions"), "partition")} of {counted(all.length, "queue")}, with
-              its pauses and halts. It has not finished <strong>{counted(sum("pending"), "message")}</strong>, which retention
-              then stops keeping for it.
+              its pauses, limits and halts. It has not finished <strong>{counted(sum("pending"), "message")}</strong>, which
+              retention then stops keeping for it.
             </p>
             <WebhooksDeletedToo total={webhooks.length} />
             {webhooks.length + sqsQueues < all.length && (

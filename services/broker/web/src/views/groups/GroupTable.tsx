@@ -36,6 +36,7 @@ export function GroupTable({ groups, empty }: { groups: GroupSummary[]; empty: C
           cell: (group) => (
             <>
               {group.conflation && <span class="muted small">conflated </span>}
+              {group.limits && <span class="muted small">limited </span>}
               {count(group.pending)}
             </>
           ),

@@ -1,0 +1,49 @@
+package queenctl_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestLimitsAreSetShownAndDeleted(t *testing.T) {
+	o := withOrders(t)
+	o.sh("limits set orders --cg crm --rate 5", 1, `"crm"`)
+	o.sh("limits set orders --cg crm --allow-new", 1, "--partition-rate")
+	o.sh("limits set orders --cg crm --allow-new --rate 0 --partition-rate 1", 1, "above 0")
+	o.sh("limits set orders --cg crm --allow-new --rate 1 --partition-burst 1", 1, "partitionRatePerSecond")
+	o.sh("limits set orders --cg crm --allow-new --rate 2.5 --partition-rate 0.1", 0)
+	require.Contains(t, o.sh("limits get orders --cg crm -o table", 0).stdout, "2.5 per second (burst 2) and a limit of 0.1 per second in each partition (burst 1)")
+	require.Contains(t, o.sh("cg list --queue orders -o json", 0).stdout, "partitionRatePerSecond")
+	require.Contains(t, o.sh("limits delete orders --cg crm -o table", 0).stdout, "no rate limits")
+}
+
+func TestLimitsAreAppliedAndExported(t *testing.T) {
+	t.Parallel()
+	c, other := newTenant(t), newTenant(t)
+	results := func(c *ctl, text string) string {
+		return strings.Join(c.run(t, text, "apply", "-f", "-", "-o", "jsonpath=.documents[*].result").exits(t, 0).lines(), " ")
+	}
+	limits := func(c *ctl) map[string]any {
+		return c.Get(t, "/api/v1/consumer-groups/crm/queues/calls/limits").Object(t)
+	}
+	const group = "kind: ConsumerGroup, name: crm, queue: calls"
+	const file = "[{name: calls}, {" + group + ", limits: {ratePerSecond: 2.5, partition_rate_per_second: 1, partitionBurst: 4}}]"
+	require.Equal(t, "created changed", results(c, file))
+	require.Equal(t, "unchanged unchanged", results(c, file))
+	require.Equal(t, "created changed", results(other, c.ok(t, "queue", "export").stdout))
+	require.Equal(t, limits(c), limits(other))
+
+	c.PushTogether(t, "calls", "p", 2)
+	require.Equal(t, "created", results(c, "{"+group+", start-at: end}"), "a limit alone is no position")
+	require.Subset(t, limits(c), map[string]any{"burst": 2.0, "partitionBurst": 4.0})
+	require.Equal(t, "changed", results(c, "{"+group+", limits: {}}"))
+	require.Nil(t, limits(c)["burst"])
+
+	for mistake, text := range map[string]string{
+		"limits: {burst: 2}": "needs ratePerSecond", "limits: {ratePerSecond: 0}": "from 0.00001157", "ratePerSecond: 1": `below "limits"`,
+	} {
+		require.Contains(t, c.run(t, "{"+group+", "+mistake+"}", "apply", "-f", "-").exits(t, 1).stderr, text)
+	}
+}

@@ -1,0 +1,80 @@
+-- The rate limits of consumer groups: their table, and the arithmetic of the generic cell rate algorithm.
+--
+-- The state of a limit is one time, limited_until, from which the next message may be delivered. A delivery adds
+-- 1 / rate to it. It counts only back to where it allows a whole burst, so idle time saves up no more than that.
+--
+-- Locks: none on an up-to-date database. An upgrade adds the column in its own transaction, which takes
+-- ACCESS EXCLUSIVE and changes only the catalogue.
+-- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
+
+-- queue_id has no foreign key. An ack of several partitions can update a row twice, and the second check of the key
+-- would wait for the queue's deletion while the ack holds cursors.
+CREATE TABLE IF NOT EXISTS queen.log_limits (
+    queue_id        UUID NOT NULL,
+    consumer_group  TEXT NOT NULL,
+    rate            DOUBLE PRECISION, -- NULL: the group as a whole has no limit
+    burst           INTEGER,
+    partition_rate  DOUBLE PRECISION, -- NULL: its partitions have none
+    partition_burst INTEGER,
+    limited_until   TIMESTAMPTZ,      -- NULL: nothing has been delivered under the limit
+    PRIMARY KEY (queue_id, consumer_group)
+);
+SELECT queen.grant_added_table_v1('queen.log_limits', '{INSERT,UPDATE,DELETE}');
+
+-- The state of the partition's limit. It has no meaning without one, and no index, so that claims remain HOT updates.
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS limited_until TIMESTAMPTZ;
+
+-- Returns the time that a number of messages takes at a rate. It is rounded up, so that the rate is never exceeded.
+CREATE OR REPLACE FUNCTION queen.rate_interval_v1(p_messages DOUBLE PRECISION, p_rate DOUBLE PRECISION)
+RETURNS INTERVAL
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT ceil(1e6 * p_messages / p_rate) * interval '1 microsecond'
+$$;
+
+-- Returns the state of a limit as it counts at p_now, or NULL without a rate. No delivery leaves it more than one message
+-- ahead. If it is two ahead, the rate was raised or the clock was set back, and one message is due (invariant clock-set-back).
+CREATE OR REPLACE FUNCTION queen.rate_state_v1(p_until TIMESTAMPTZ, p_rate DOUBLE PRECISION, p_burst INTEGER, p_now TIMESTAMPTZ)
+RETURNS TIMESTAMPTZ
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE WHEN p_rate IS NULL THEN NULL
+                WHEN p_until > p_now + queen.rate_interval_v1(2, p_rate) THEN p_now
+                ELSE GREATEST(p_until, p_now - queen.rate_interval_v1(p_burst - 1, p_rate)) END
+$$;
+
+-- Returns how many messages a limit allows at p_now, or NULL without a rate.
+CREATE OR REPLACE FUNCTION queen.rate_allowance_v1(p_until TIMESTAMPTZ, p_rate DOUBLE PRECISION, p_burst INTEGER, p_now TIMESTAMPTZ)
+RETURNS INTEGER
+LANGUAGE sql STABLE
+AS $$
+    -- The small addend keeps a product such as 2.9999999999 from losing a message.
+    SELECT CASE WHEN p_rate IS NOT NULL THEN LEAST(GREATEST(
+        floor(extract(epoch FROM p_now - queen.rate_state_v1(p_until, p_rate, p_burst, p_now))::float8 * p_rate + 1e-9) + 1, 0), p_burst)::int END
+$$;
+
+-- Returns the time until which a group must wait for its own limit or, given the state of a cursor, for that of the
+-- partition. It returns NULL if it need not wait. It reads the clock itself, because a caller's earlier time would
+-- make the delivery of another broker look like a clock that was set back.
+CREATE OR REPLACE FUNCTION queen.log_limited_until_v1(p_queue_id UUID, p_group TEXT, p_cursor_until TIMESTAMPTZ)
+RETURNS TIMESTAMPTZ
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+    l     queen.log_limits;
+    v_now TIMESTAMPTZ;
+BEGIN
+    SELECT * INTO l FROM queen.log_limits AS x WHERE x.queue_id = p_queue_id AND x.consumer_group = p_group;
+    v_now := clock_timestamp();
+    RETURN NULLIF(GREATEST(v_now, queen.rate_state_v1(l.limited_until, l.rate, l.burst, v_now),
+                           queen.rate_state_v1(p_cursor_until, l.partition_rate, l.partition_burst, v_now)), v_now);
+END
+$$;
+
+-- Describes the limits of a row, with nulls for those that it lacks.
+CREATE OR REPLACE FUNCTION queen.log_limits_json_v1(l queen.log_limits)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT jsonb_build_object('ratePerSecond', l.rate, 'burst', l.burst, 'partitionRatePerSecond', l.partition_rate, 'partitionBurst', l.partition_burst)
+$$;
