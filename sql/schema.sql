@@ -59,6 +59,8 @@ CREATE TABLE IF NOT EXISTS queen.queues (
 -- new and existing databases. pkg/schema skips the statement when the column exists:
 --   ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS paused BOOLEAN DEFAULT FALSE;
 ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS partition_idle_seconds INTEGER NOT NULL DEFAULT 0;
+ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS fairness_separator TEXT NOT NULL DEFAULT '';
+ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS fairness_weights JSONB NOT NULL DEFAULT '{}';
 
 -- The room in each page lets a queue's retention be switched on while the disk is full. The update spreads the
 -- existing rows, and waits for none: those that it leaves out gain the room of their neighbours.

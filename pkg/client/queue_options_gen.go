@@ -111,7 +111,7 @@ type QueueOptions struct {
 	EncryptionEnabled *bool
 	// Priority is the option priority.
 	// Has no effect and may be negative.
-	// Use separate queues instead.
+	// Use fairnessWeights or separate queues instead.
 	Priority *int
 	// TTL is the option ttl.
 	// Has no effect.
@@ -123,6 +123,14 @@ type QueueOptions struct {
 	// 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS.
 	// In whole seconds.
 	PartitionIdle *time.Duration
+	// FairnessSeparator is the option fairnessSeparator.
+	// Divides the partitions into shares that take turns, by the text of their names before this one, such as /.
+	// Empty turns that off.
+	FairnessSeparator *string
+	// FairnessWeights is the option fairnessWeights.
+	// How many messages each of these shares gets for one of any other share.
+	// It needs fairnessSeparator.
+	FairnessWeights *map[string]int
 
 	// Reset has the API's names of options that return to their defaults. They are null in JSON.
 	Reset []string
@@ -157,5 +165,7 @@ func (o *QueueOptions) fields() map[string]any {
 		"priority":                  &o.Priority,
 		"ttl":                       &durationOption{&o.TTL, time.Second},
 		"partitionIdleSeconds":      &durationOption{&o.PartitionIdle, time.Second},
+		"fairnessSeparator":         &o.FairnessSeparator,
+		"fairnessWeights":           &o.FairnessWeights,
 	}
 }

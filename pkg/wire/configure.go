@@ -83,6 +83,8 @@ func optionValues(f *Fields) map[string][]byte {
 			values[o.Name] = appendBool(nil, f.Bool(o.Name, false))
 		case o.Type == OptionFactor:
 			values[o.Name] = strconv.AppendFloat(nil, f.factor(o.Name), 'f', -1, 64)
+		case o.Type == optionWeights:
+			values[o.Name] = f.weights(o.Name)
 		case o.Type.Words() != nil:
 			values[o.Name] = appendString(nil, f.requiredWord(o.Name, o.Type.Words()))
 		default:

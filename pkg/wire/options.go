@@ -2,7 +2,9 @@ package wire
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -69,9 +71,18 @@ func (r ConfigureRequest) Ineffective(result []byte) (warnings []OptionWarning) 
 	unused := func(name string, defaultValue float64, why string) {
 		warnIf(name, number(name) != 0 && number(name) != defaultValue, why)
 	}
-	unused("priority", 0, "use a separate queue for each priority, and pop the urgent one first or give it more consumers")
+	unused("priority", 0, "use fairnessWeights, or a separate queue for each priority, and pop the urgent one first or give it more consumers")
 	unused("ttl", 3600, "to expire messages use maxWaitTimeSeconds, or retentionSeconds with retentionEnabled")
 	warnIf("maxSize", stored.Options["maxSizeActive"] == false, "maxSizeActive is false; omit it to enforce the bound")
+	weights, _ := stored.Options["fairnessWeights"].(map[string]any)
+	separator, _ := stored.Options["fairnessSeparator"].(string)
+	warnIf("fairnessWeights", len(weights) > 0 && separator == "", "fairnessSeparator is empty")
+	for _, share := range slices.Sorted(maps.Keys(weights)) {
+		if separator != "" && strings.Contains(share, separator) {
+			warnIf("fairnessWeights", true, strconv.Quote(share)+" has the fairnessSeparator, and a share is the text before that")
+			break
+		}
+	}
 
 	delay, backoff, ceiling := number("retryDelay"), number("retryBackoff"), number("retryMaxDelay")
 	noDelay := func(why string) {

@@ -21,7 +21,7 @@ var queueOptions = []QueueOption{
 	{"retentionSeconds", OptionInteger, 0, "Deletes messages older than this, whether or not they were consumed. 0 means never. In whole seconds."},
 	{"completedRetentionSeconds", OptionInteger, 0, "Deletes messages older than this that every group has consumed. The age counts from the push. 0 means never. In whole seconds."},
 	{"maxWaitTimeSeconds", OptionInteger, 0, "Deletes messages older than this within seconds, consumed or not, and regardless of retentionEnabled. They do not become dead letters. 0 means never. In whole seconds."},
-	{"priority", OptionInteger, math.MinInt32, "Has no effect and may be negative. Use separate queues instead."},
+	{"priority", OptionInteger, math.MinInt32, "Has no effect and may be negative. Use fairnessWeights or separate queues instead."},
 	{"minPopWaitTime", OptionInteger, math.MinInt32, "Lets a pop that finds fewer than batch messages wait this long for more. It applies to pops of a whole queue with wait=true and a batch above 1. It is clamped to between 0 and one minute. In whole milliseconds."},
 	{"dedupWindowSeconds", OptionInteger, math.MinInt32, "How long a transaction id is rejected as a duplicate. 0 or less turns that off. In whole seconds."},
 	{"deadLetterQueue", OptionBoolean, 0, "If both this and dlqAfterMaxRetries are false, a message with no retry left is dropped instead of dead-lettered. An ack with dlq always dead-letters."},
@@ -31,4 +31,6 @@ var queueOptions = []QueueOption{
 	{"namespace", OptionLabel, 0, "A label that selects queues in GET /api/v1/pop, in listings and in statistics."},
 	{"task", OptionLabel, 0, "A label that selects queues in GET /api/v1/pop, in listings and in statistics."},
 	{"partitionIdleSeconds", OptionInteger, 0, "Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds."},
+	{"fairnessSeparator", OptionLabel, 0, "Divides the partitions into shares that take turns, by the text of their names before this one, such as /. Empty turns that off."},
+	{"fairnessWeights", optionWeights, 0, "How many messages each of these shares gets for one of any other share. It needs fairnessSeparator."},
 }

@@ -100,7 +100,7 @@ options:
     flag: {name: encrypt, usage: encrypt new payloads}
     form: {section: size, label: Encrypt payloads, effect: Encrypts new payloads before they are stored. The brokers need QUEEN_ENCRYPTION_KEY.}
   - option: {name: priority, field: Priority, type: integer, default: 0, negative: true}
-    doc: {section: unused, text: Has no effect and may be negative. Use separate queues instead.}
+    doc: {section: unused, text: Has no effect and may be negative. Use `fairnessWeights` or separate queues instead.}
     flag: {name: priority, usage: is stored but has no effect}
   - option: {name: ttl, field: TTL, type: integer, unit: seconds, default: 3600}
     doc: {section: unused, text: "Has no effect. Use `retentionSeconds` or `maxWaitTimeSeconds` instead."}
@@ -110,6 +110,18 @@ options:
     flag: {name: partition-idle, usage: remove an empty partition this long after its last use; 0 leaves that to the maintainer}
     form: {section: retention, label: Remove empty partitions after, zero: "the maintainer's setting",
       effect: "Removes a partition that has no messages and was not used for this long, but not within the deduplication window."}
+  - option: {name: fairnessSeparator, field: FairnessSeparator, type: text, default: ""}
+    doc: {section: delivery,
+      text: "Divides the partitions into [shares that take turns](flow.md#fair-shares), by the text of their names before this one, such as `/`. Empty turns that off."}
+    flag: {name: fairness-separator, usage: serve partitions in turns by the part of their names before this text}
+    form: {section: delivery, label: Fair shares by prefix,
+      effect: "With / here, acme/order-7 belongs to the share acme. Shares take turns, so that the backlog of one delays no other."}
+  - option: {name: fairnessWeights, field: FairnessWeights, type: weights, default: "{}"}
+    doc: {section: delivery, range: "up to 1,000 shares, each from 1 to 1,000",
+      text: "How many messages each of these shares gets for one of any other share. It needs `fairnessSeparator`."}
+    flag: {name: fairness-weights, usage: "weights of shares, as in vip=10,trial=2 or as JSON; others have 1"}
+    form: {section: delivery, label: Weights of shares, weights: true, needs: fairnessSeparator,
+      effect: 'With {"vip": 10}, the share vip gets ten messages for each one of another share.'}
 
 # The order in which released brokers report errors and warnings. New options follow these without being listed.
 releasedOrder: [leaseTime, retryLimit, retryDelay, retryDelayActive, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize, maxSizeActive,

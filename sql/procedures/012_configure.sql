@@ -41,7 +41,9 @@ AS $$
         ('maxWaitTimeSeconds',        'max_wait_time_seconds',       'integer', '0',     NULL, NULL),
         ('minPopWaitTime',            'min_pop_wait_time',           'integer', '0',     0, 60000),
         ('dedupWindowSeconds',        'dedup_window_seconds',        'integer', '3600',  0, NULL),
-        ('partitionIdleSeconds',      'partition_idle_seconds',      'integer', '0',     0, NULL)
+        ('partitionIdleSeconds',      'partition_idle_seconds',      'integer', '0',     0, NULL),
+        ('fairnessSeparator',         'fairness_separator',          'text',    '""',    NULL, NULL),
+        ('fairnessWeights',           'fairness_weights',            'weights', '{}',    NULL, NULL)
     ) AS o (key, col, type, def, clamp_min, clamp_max)
 $$;
 
@@ -82,6 +84,11 @@ BEGIN
     IF p_type = 'text' THEN
         RETURN CASE WHEN jsonb_typeof(p_value) <> 'string' OR char_length(p_value #>> '{}') > 255
             THEN 'a string of at most 255 characters is allowed' END;
+    END IF;
+    IF p_type = 'weights' THEN
+        RETURN CASE WHEN CASE WHEN jsonb_typeof(p_value) = 'object' THEN (
+                SELECT count(*) > 1000 OR bool_or(char_length(e.key) > 255 OR e.value::TEXT !~ '^([1-9][0-9]{0,2}|1000)$') FROM jsonb_each(p_value) AS e)
+            ELSE TRUE END THEN 'an object with at most 1000 names of up to 255 characters and integers from 1 to 1000 is allowed' END;
     END IF;
     IF p_type LIKE '%|%' THEN
         RETURN CASE WHEN p_value #>> '{}' <> ALL (string_to_array(p_type, '|'))

@@ -48,12 +48,16 @@ export interface QueueOptions {
   maxWaitTimeSeconds?: number | null;
   /** Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY. */
   encryptionEnabled?: boolean | null;
-  /** Has no effect and may be negative. Use separate queues instead. */
+  /** Has no effect and may be negative. Use fairnessWeights or separate queues instead. */
   priority?: number | null;
   /** Has no effect. Use retentionSeconds or maxWaitTimeSeconds instead. In whole seconds. */
   ttl?: number | null;
   /** Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds. */
   partitionIdleSeconds?: number | null;
+  /** Divides the partitions into shares that take turns, by the text of their names before this one, such as /. Empty turns that off. */
+  fairnessSeparator?: string | null;
+  /** How many messages each of these shares gets for one of any other share. It needs fairnessSeparator. */
+  fairnessWeights?: Record<string, number> | null;
 }
 
 export const QUEUE_OPTIONS = [
@@ -83,4 +87,6 @@ export const QUEUE_OPTIONS = [
   "priority",
   "ttl",
   "partitionIdleSeconds",
+  "fairnessSeparator",
+  "fairnessWeights",
 ];

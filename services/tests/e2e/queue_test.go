@@ -22,6 +22,7 @@ func optionDefaults() map[string]any {
 		"completedRetentionSeconds": 0.0, "maxWaitTimeSeconds": 0.0, "encryptionEnabled": false, "dedupWindowSeconds": 3600.0,
 		"priority": 0.0, "ttl": 3600.0, "maxSize": 0.0,
 		"retryDelayActive": false, "retryBackoff": 1.0, "retryMaxDelay": 300000.0, "maxDeliveries": 0.0, "onExhausted": "dlq", "partitionIdleSeconds": 0.0,
+		"fairnessSeparator": "", "fairnessWeights": map[string]any{},
 	}
 }
 
@@ -30,7 +31,8 @@ const allOptions = `{"leaseTime":45,"retryLimit":7,"retryDelay":2000,"deadLetter
 	"delayedProcessing":3,"windowBuffer":4,"minPopWaitTime":500,"retentionEnabled":true,"retentionSeconds":86400,
 	"completedRetentionSeconds":3600,"maxWaitTimeSeconds":7200,"encryptionEnabled":true,"dedupWindowSeconds":120,
 	"priority":9,"ttl":60,"maxSize":1000,
-	"retryDelayActive":true,"retryBackoff":1.5,"retryMaxDelay":9000,"maxDeliveries":5,"onExhausted":"halt","partitionIdleSeconds":600}`
+	"retryDelayActive":true,"retryBackoff":1.5,"retryMaxDelay":9000,"maxDeliveries":5,"onExhausted":"halt","partitionIdleSeconds":600,
+	"fairnessSeparator":"/","fairnessWeights":{"vip":10}}`
 
 func with(base map[string]any, keyValues ...any) map[string]any {
 	out := map[string]any{}

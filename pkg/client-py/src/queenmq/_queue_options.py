@@ -55,11 +55,15 @@ class QueueOptions(TypedDict, total=False):
     encryption_enabled: bool | None
     """Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY."""
     priority: int | None
-    """Has no effect and may be negative. Use separate queues instead."""
+    """Has no effect and may be negative. Use fairnessWeights or separate queues instead."""
     ttl: float | timedelta | None
     """Has no effect. Use retentionSeconds or maxWaitTimeSeconds instead."""
     partition_idle_seconds: float | timedelta | None
     """Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS."""
+    fairness_separator: str | None
+    """Divides the partitions into shares that take turns, by the text of their names before this one, such as /. Empty turns that off."""
+    fairness_weights: dict[str, int] | None
+    """How many messages each of these shares gets for one of any other share. It needs fairnessSeparator."""
 
 
 # The API's name of each option, and for a time the number of its units in a second.
@@ -90,4 +94,6 @@ API_OPTIONS: dict[str, tuple[str, int | None]] = {
     "priority": ("priority", None),
     "ttl": ("ttl", 1),
     "partition_idle_seconds": ("partitionIdleSeconds", 1),
+    "fairness_separator": ("fairnessSeparator", None),
+    "fairness_weights": ("fairnessWeights", None),
 }

@@ -103,7 +103,7 @@ func (c *Core) buildMesh() (err error) {
 
 func (c *Core) buildCaches() (err error) {
 	cfg := c.Config
-	c.Settings = queues.NewSettings(queues.SettingsConfig{MaxAge: cfg.Engine.CacheRefresh, Key: c.Keys.Current()}, c.Store)
+	c.Settings = queues.NewSettings(queues.SettingsConfig{MaxAge: cfg.Engine.CacheRefresh, Key: c.Keys.Current()}, queues.DB{Pool: c.DB.DB})
 	c.Registry = settle.NewRegistry(settle.RegistryConfig{Bytes: int64(cfg.Acks.RegistryMB) << 20, LeasesOnly: !cfg.Acks.Registry})
 	c.Partitions = queues.NewPartitions(queues.PartitionsDefault)
 	if cfg.Hotlist.Enabled {

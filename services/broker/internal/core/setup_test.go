@@ -119,7 +119,7 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	memo := queues.NewPartitions(1024)
 	hub, ids, filer := signal.NewHub(), produce.NewIDs(), settle.NewFiler(e.store, reader, logger)
 	late := settle.NewLateResolver(e.store, reader)
-	options := queues.NewSettings(queues.SettingsConfig{}, e.store)
+	options := queues.NewSettings(queues.SettingsConfig{}, queues.DB{Pool: db})
 	announcer := &signal.Announcer{Local: signal.Local{Waker: hub, Partitions: memo}}
 	if !v.cold {
 		e.hot = hotlist.New(brokertest.Defaults(config.Hotlist{}), hotlist.Deps{Store: hotlist.DB{Store: e.store, Pool: db}, Settings: options, Waker: hub, Meter: noop.Meter{}, Logger: logger})

@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/broker/internal/signal"
 )
@@ -312,11 +313,11 @@ func (f *fakeStore) DiscoverHasPending(_ context.Context, _ uuid.UUID, namespace
 	return f.probe("pending", namespace, task)
 }
 
-func (f *fakeStore) QueueSettings(context.Context, uuid.UUID, string) (store.QueueSettings, bool, error) {
+func (f *fakeStore) QueueSettings(context.Context, uuid.UUID, string) (queues.Stored, bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.settings++
-	return store.QueueSettings{MinPopWaitMillis: f.minWait}, true, nil
+	return queues.Stored{QueueSettings: store.QueueSettings{MinPopWaitMillis: f.minWait}}, true, nil
 }
 
 // SeedNext completes one of the pending pages.

@@ -89,6 +89,14 @@ type taken struct {
 	result    int16 // index of its Result, or none
 }
 
+// messages returns how many the claim has taken from the partition. results is nil if it was abandoned.
+func (t *taken) messages(results []Result) int {
+	if t.result == none || results == nil {
+		return 0
+	}
+	return results[t.result].Count
+}
+
 // Push is a write that has not committed yet, and that a claim in the same transaction will see.
 type Push struct {
 	Partition string
@@ -127,7 +135,7 @@ func (l *List) Peek(tenant uuid.UUID, queue, group string) State {
 	cold := r.use(now)
 	r.set.mu.Lock()
 	defer r.set.mu.Unlock()
-	if r.set.drain(now, nil); r.set.head == none || r.set.blocked(now) {
+	if r.set.drain(now, nil); r.set.first() == none || r.set.blocked(now) {
 		return r.emptyState(now, cold)
 	}
 	return Served
@@ -161,13 +169,13 @@ func (c *Checkout) collect(k, batch int, now int64, pushes *[]Push) {
 	if s.drain(now, nil); s.blocked(now) {
 		return
 	}
-	for s.head != none && wantsMore() {
-		free := s.released(s.head, now, o)
+	for i := s.first(); i != none && wantsMore(); i = s.first() {
+		free := s.released(i, now, o)
 		if len(c.taken) > 0 && free != c.skip {
 			return // one claim has one SkipWindow
 		}
 		c.skip = free
-		c.add(s.head, now, o)
+		c.add(i, now, o)
 	}
 	if pushes == nil || o.defers() || c.ring.pausedUntil.Load() > now {
 		return
@@ -186,8 +194,12 @@ func (c *Checkout) add(i int32, now int64, o *deferral) {
 	s, table := &c.ring.set, &c.ring.queue.table
 	x := s.slots.at(i)
 	t := taken{since: x.at, partition: i, pending: x.pending, fresh: x.flags & fresh, pushed: x.state == idle, result: none}
-	s.leave(x)
+	s.activate(i)
+	s.leave(i)
 	s.enter(x, inflight, now)
+	if s.shares != nil {
+		s.shares.serve(i)
+	}
 	x.pending = 0
 	x.flags &^= fresh | promoted
 	if seen := s.times(i, o); seen != nil {
@@ -281,7 +293,11 @@ func (c *Checkout) checkIn(results []Result, abandoned bool) {
 		s.setLimit(c.limited, c.wait, vc.now)
 	}
 	for n := range c.taken {
-		switch t := &c.taken[n]; {
+		t := &c.taken[n]
+		if s.shares != nil {
+			s.shares.charge(t.partition, t.messages(results)-1)
+		}
+		switch {
 		case !abandoned && t.result != none:
 			vc.until = results[t.result].Until.Sub(l.deps.Now())
 			s.apply(t.partition, t, &results[t.result], vc)

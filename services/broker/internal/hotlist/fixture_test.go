@@ -138,14 +138,25 @@ func (b *fixture) check() {
 				require.True(b.t, r.armed.Load())
 			}
 		}
-		n, prev := 0, int32(none)
-		for j := s.head; j != none; j = s.slots.at(j).next {
-			require.Equal(b.t, ready, s.slots.at(j).state)
-			require.Equal(b.t, prev, s.slots.at(j).prev)
-			prev = j
-			n++
+		n, lists := 0, []readyList{s.ready}
+		if s.shares != nil {
+			active := 0
+			for _, share := range s.shares.byName {
+				require.Equal(b.t, share.head != none, share.index != none, "a share waits for its turn while it has a ready slot")
+				lists, active = append(lists, share.readyList), active+int(share.slots)
+			}
+			require.Equal(b.t, count[ready]+count[wheel]+count[inflight], active)
 		}
-		require.Equal(b.t, s.tail, prev)
+		for _, list := range lists {
+			prev := int32(none)
+			for j := list.head; j != none; j = s.slots.at(j).next {
+				require.Equal(b.t, ready, s.slots.at(j).state)
+				require.Equal(b.t, prev, s.slots.at(j).prev)
+				prev = j
+				n++
+			}
+			require.Equal(b.t, list.tail, prev)
+		}
 		require.Equal(b.t, count[ready], n)
 		for st := ready; st < states; st++ {
 			require.Equal(b.t, count[st], s.count[st])
@@ -182,6 +193,7 @@ func (w *fakeWaker) Wake(_ uuid.UUID, _, partition string) {
 type fakeStore struct {
 	mu         sync.Mutex
 	settings   map[string]store.QueueSettings
+	fairness   queues.Fairness
 	partitions map[string][]store.PartitionRef // by queue and group
 	recent     map[string][]store.PartitionRef
 	age        time.Duration // age of the group's subscription
@@ -213,12 +225,12 @@ func (*fakeStore) HotlistUnleased(context.Context, []store.LaneGroup) ([]int, er
 	return nil, nil
 }
 
-func (f *fakeStore) QueueSettings(_ context.Context, _ uuid.UUID, queue string) (store.QueueSettings, bool, error) {
+func (f *fakeStore) QueueSettings(_ context.Context, _ uuid.UUID, queue string) (queues.Stored, bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.reads++
 	s, ok := f.settings[queue]
-	return s, ok, f.err
+	return queues.Stored{QueueSettings: s, Fairness: f.fairness}, ok, f.err
 }
 
 func (f *fakeStore) HotlistRescan(ctx context.Context, r store.HotlistRing, after uuid.UUID, limit int, _ time.Duration) ([]store.PartitionRef, store.Waits, error) {

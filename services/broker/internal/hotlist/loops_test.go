@@ -368,8 +368,8 @@ func (d *sharedDatabase) pending() (refs []store.PartitionRef) {
 	return refs
 }
 
-func (d *sharedDatabase) QueueSettings(context.Context, uuid.UUID, string) (store.QueueSettings, bool, error) {
-	return store.QueueSettings{}, true, nil
+func (d *sharedDatabase) QueueSettings(context.Context, uuid.UUID, string) (queues.Stored, bool, error) {
+	return queues.Stored{}, true, nil
 }
 
 func (d *sharedDatabase) HotlistRescan(context.Context, store.HotlistRing, uuid.UUID, int, time.Duration) ([]store.PartitionRef, store.Waits, error) {

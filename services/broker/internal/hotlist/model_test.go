@@ -234,6 +234,7 @@ func TestAllPartitionsAreServedAfterARescan(t *testing.T) {
 			rapid.Check(t, func(rt *rapid.T) {
 				b := setup(t, config.Hotlist{WindowBatch: 5})
 				b.store.settings["q"] = settings
+				b.store.fairness.Separator = rapid.SampledFrom([]string{"", "1", "p"}).Draw(rt, "separator")
 				b.reseed()
 				m := &machine{database: &database{fixture: b, settings: settings, partitions: map[string]*partition{}}}
 				for range rapid.IntRange(1, longtest.Pick(60, 120)).Draw(rt, "steps") {

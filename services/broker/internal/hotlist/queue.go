@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
@@ -19,11 +20,12 @@ type queue struct {
 	used   atomic.Bool
 	config atomic.Pointer[deferral]
 
-	// mu protects table and rings. It is taken after List.mu, and before slotSet.mu and
+	// mu protects table, rings and fairness. It is taken after List.mu, and before slotSet.mu and
 	// rescanState.mu.
-	mu    sync.RWMutex
-	table table
-	rings []*ring
+	mu       sync.RWMutex
+	table    table
+	rings    []*ring
+	fairness queues.Fairness
 }
 
 func newQueue(l *List, k key, serial uint32) *queue {

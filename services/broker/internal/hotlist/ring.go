@@ -35,7 +35,8 @@ type ring struct {
 
 func newRing(q *queue, group string) *ring {
 	r := &ring{queue: q, group: group, createdAt: q.list.now(), batch: uint32(q.list.cfg.WindowBatch)}
-	r.set.ring, r.set.head, r.set.tail = r, none, none
+	r.set.ring, r.set.ready = r, emptyList
+	r.set.setFairness(q.fairness)
 	var h maphash.Hash
 	h.SetSeed(q.list.seed)
 	_, _ = h.Write(q.tenant[:])
@@ -98,15 +99,16 @@ func (r *ring) hasWaiters(now int64) bool {
 	return at != 0 && now-at <= int64(waiterTimeout)
 }
 
-// age returns how long the oldest ready partition has been waiting.
+// age returns how long the partition that is served next has been ready. Without shares, that is the oldest.
 func (r *ring) age(now int64) time.Duration {
 	s := &r.set
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.head == none {
+	i := s.first()
+	if i == none {
 		return 0
 	}
-	return time.Duration(max(now-s.slots.at(s.head).at, 0))
+	return time.Duration(max(now-s.slots.at(i).at, 0))
 }
 
 // counts returns the number of slots in each state. Idle slots are not counted.

@@ -74,6 +74,21 @@ func (q *queue) apply(was, o *deferral) {
 	q.list.deps.Waker.Wake(q.tenant, q.queue, "")
 }
 
+// setFairness divides the rings into shares anew if the options for that have changed.
+func (q *queue) setFairness(f queues.Fairness) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if f.Equal(q.fairness) {
+		return
+	}
+	q.fairness = f
+	for _, r := range q.rings {
+		r.set.mu.Lock()
+		r.set.setFairness(f)
+		r.set.mu.Unlock()
+	}
+}
+
 // refresh reloads the settings of a queue if they have expired.
 func (q *queue) refresh(ctx context.Context) error {
 	l, was := q.list, q.options()
@@ -92,6 +107,7 @@ func (q *queue) refresh(ctx context.Context) error {
 	if o.window != was.window || o.delay != was.delay {
 		o.since = now
 	}
+	q.setFairness(s.Fairness)
 	q.apply(was, o)
 	return nil
 }

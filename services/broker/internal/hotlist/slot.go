@@ -65,7 +65,8 @@ type slotSet struct {
 	ring        *ring
 	slots       vector[slot]
 	signalTimes vector[signalTimes]
-	head, tail  int32 // ends of the ready list
+	ready       readyList // unused if the queue has shares
+	shares      *shares   // nil without a fairnessSeparator
 	count       [states]int
 	heap        heap
 	limit       groupLimit
@@ -86,11 +87,11 @@ func (s *slotSet) times(i int32, o *deferral) *signalTimes {
 }
 
 // leave takes a slot out of its current state. A heap entry stays behind and is dropped lazily.
-func (s *slotSet) leave(x *slot) {
+func (s *slotSet) leave(i int32) {
+	x := s.slots.at(i)
 	s.count[x.state]--
 	if x.state == ready {
-		s.ring.ready.Add(-1)
-		s.unlink(x)
+		s.unlink(i)
 	}
 	if x.isHeld() {
 		s.ring.held.Add(-1)
@@ -103,53 +104,10 @@ func (s *slotSet) enter(x *slot, to state, at int64) {
 	s.count[to]++
 }
 
-// append makes a slot ready at the tail of the list.
-func (s *slotSet) append(i int32, now int64) {
-	x := s.slots.at(i)
-	s.leave(x)
-	s.enter(x, ready, now)
-	x.prev, x.next = s.tail, none
-	if s.tail == none {
-		s.head = i
-	} else {
-		s.slots.at(s.tail).next = i
-	}
-	s.tail = i
-	s.ring.ready.Add(1)
-}
-
-// restore makes a slot ready at the head of the list.
-func (s *slotSet) restore(i int32, since int64) {
-	x := s.slots.at(i)
-	s.leave(x)
-	s.enter(x, ready, since)
-	x.prev, x.next = none, s.head
-	if s.head == none {
-		s.tail = i
-	} else {
-		s.slots.at(s.head).prev = i
-	}
-	s.head = i
-	s.ring.ready.Add(1)
-}
-
-func (s *slotSet) unlink(x *slot) {
-	if x.prev == none {
-		s.head = x.next
-	} else {
-		s.slots.at(x.prev).next = x.next
-	}
-	if x.next == none {
-		s.tail = x.prev
-	} else {
-		s.slots.at(x.next).prev = x.prev
-	}
-}
-
 // park puts a slot on the wheel. why is leased, deferred, held or 0.
 func (s *slotSet) park(i int32, due int64, why flags) {
 	x := s.slots.at(i)
-	s.leave(x)
+	s.leave(i)
 	s.enter(x, wheel, due)
 	x.flags |= why
 	x.setLease(UnknownLease)
@@ -172,7 +130,10 @@ func (s *slotSet) parked(v heapEntry) bool {
 // clear makes a slot idle.
 func (s *slotSet) clear(i int32) {
 	x := s.slots.at(i)
-	s.leave(x)
+	s.leave(i)
+	if s.shares != nil {
+		s.shares.part(i)
+	}
 	*x = slot{}
 	s.enter(x, idle, 0)
 	if i < s.signalTimes.n {
@@ -203,6 +164,7 @@ const (
 // mark applies a signal to a slot.
 func (s *slotSet) mark(i int32, m signal) {
 	x := s.slot(i)
+	s.activate(i)
 	before := x.pending
 	x.pending = add(x.pending, m.count)
 	x.flags |= fresh

@@ -5892,7 +5892,7 @@ components:
         retentionSeconds: {type: [integer, "null"], format: int32, description: "Deletes messages older than this, whether or not they were consumed. 0 means never. In whole seconds. The built-in default is 0."}
         completedRetentionSeconds: {type: [integer, "null"], format: int32, description: "Deletes messages older than this that every group has consumed. The age counts from the push. 0 means never. In whole seconds. The built-in default is 0."}
         maxWaitTimeSeconds: {type: [integer, "null"], format: int32, description: "Deletes messages older than this within seconds, consumed or not, and regardless of retentionEnabled. They do not become dead letters. 0 means never. In whole seconds. The built-in default is 0."}
-        priority: {type: [integer, "null"], format: int32, description: "Has no effect and may be negative. Use separate queues instead. The built-in default is 0."}
+        priority: {type: [integer, "null"], format: int32, description: "Has no effect and may be negative. Use fairnessWeights or separate queues instead. The built-in default is 0."}
         minPopWaitTime: {type: [integer, "null"], format: int32, minimum: 0, maximum: 60000, description: "Lets a pop that finds fewer than batch messages wait this long for more. It applies to pops of a whole queue with wait=true and a batch above 1. It is clamped to between 0 and one minute. In whole milliseconds. The built-in default is 0."}
         dedupWindowSeconds: {type: [integer, "null"], format: int32, description: "How long a transaction id is rejected as a duplicate. 0 or less turns that off. In whole seconds. The built-in default is 3600."}
         deadLetterQueue: {type: [boolean, "null"], description: "If both this and dlqAfterMaxRetries are false, a message with no retry left is dropped instead of dead-lettered. An ack with dlq always dead-letters. The built-in default is true."}
@@ -5902,9 +5902,11 @@ components:
         namespace: {type: [string, "null"], maxLength: 255, description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty."}
         task: {type: [string, "null"], maxLength: 255, description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty."}
         partitionIdleSeconds: {type: [integer, "null"], format: int32, description: "Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds. The built-in default is 0."}
+        fairnessSeparator: {type: [string, "null"], maxLength: 255, description: "Divides the partitions into shares that take turns, by the text of their names before this one, such as /. Empty turns that off. The built-in default is empty."}
+        fairnessWeights: {type: [object, "null"], maxProperties: 1000, additionalProperties: {type: integer, minimum: 1, maximum: 1000}, description: "How many messages each of these shares gets for one of any other share. It needs fairnessSeparator. The built-in default is {}."}
     QueueOptions:
       type: object
-      required: [leaseTime, retryLimit, retryDelay, retryDelayActive, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize, ttl, delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds, deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled, partitionIdleSeconds]
+      required: [leaseTime, retryLimit, retryDelay, retryDelayActive, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize, ttl, delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds, deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled, partitionIdleSeconds, fairnessSeparator, fairnessWeights]
       properties:
         leaseTime: {type: integer}
         retryLimit: {type: integer}
@@ -5930,6 +5932,8 @@ components:
         retentionEnabled: {type: boolean}
         encryptionEnabled: {type: boolean}
         partitionIdleSeconds: {type: integer, minimum: 0}
+        fairnessSeparator: {type: string}
+        fairnessWeights: {type: object, additionalProperties: {type: integer}}
       # End of generated lines.
     LabelledQueueOptions:
       allOf:

@@ -53,8 +53,8 @@ func (s *claims) HasPending(context.Context, uuid.UUID, string, string) (bool, e
 	return false, nil
 }
 
-func (s *claims) QueueSettings(context.Context, uuid.UUID, string) (store.QueueSettings, bool, error) {
-	return store.QueueSettings{}, true, nil
+func (s *claims) QueueSettings(context.Context, uuid.UUID, string) (queues.Stored, bool, error) {
+	return queues.Stored{}, true, nil
 }
 
 // parking is an API with the real pop service.

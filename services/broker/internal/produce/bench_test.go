@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/queues"
 )
 
 // nullStore accepts everything at once.
@@ -31,8 +32,8 @@ func (nullStore) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment, bo
 	return store.Segment{}, false, nil
 }
 
-func (s nullStore) QueueSettings(context.Context, uuid.UUID, string) (store.QueueSettings, bool, error) {
-	return store.QueueSettings{}, false, nil
+func (s nullStore) QueueSettings(context.Context, uuid.UUID, string) (queues.Stored, bool, error) {
+	return queues.Stored{}, false, nil
 }
 
 func BenchmarkPush(b *testing.B) {

@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/broker/internal/queues"
 )
 
 // One error for each class that store.Classify distinguishes.
@@ -121,11 +122,11 @@ func (f *fakeStore) SegmentAt(_ context.Context, partition uuid.UUID, offset int
 	return store.Segment{}, false, nil
 }
 
-func (f *fakeStore) QueueSettings(_ context.Context, _ uuid.UUID, queue string) (store.QueueSettings, bool, error) {
+func (f *fakeStore) QueueSettings(_ context.Context, _ uuid.UUID, queue string) (queues.Stored, bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	window, set := f.windows[queue]
-	return store.QueueSettings{DedupWindow: window}, set, nil
+	return queues.Stored{QueueSettings: store.QueueSettings{DedupWindow: window}}, set, nil
 }
 
 func (f *fakeStore) Revoke(_ context.Context, fence int64) error {

@@ -131,8 +131,8 @@ func (d *database) Find(context.Context, produce.Key, time.Time, []*segment.Fram
 	return map[uuid.UUID]produce.Found{}, nil
 }
 
-func (d *database) QueueSettings(context.Context, uuid.UUID, string) (store.QueueSettings, bool, error) {
-	return store.QueueSettings{DedupWindow: d.window}, true, nil
+func (d *database) QueueSettings(context.Context, uuid.UUID, string) (queues.Stored, bool, error) {
+	return queues.Stored{QueueSettings: store.QueueSettings{DedupWindow: d.window}}, true, nil
 }
 
 type rig struct {

@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"github.com/queenmq/queen/pkg/envelope"
-	"github.com/queenmq/queen/pkg/store"
 )
 
 const (
@@ -24,7 +23,7 @@ const (
 
 // SettingsStore reads the options of a queue, and reports false for a queue that does not exist.
 type SettingsStore interface {
-	QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (store.QueueSettings, bool, error)
+	QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (Stored, bool, error)
 }
 
 // SettingsConfig configures the cache of queue options. Zero values take the defaults.
@@ -36,7 +35,7 @@ type SettingsConfig struct {
 
 // Options is the options of a queue at one time. If the queue did not exist, they are its tenant's defaults, or else zero.
 type Options struct {
-	store.QueueSettings
+	Stored
 	Exists  bool
 	ReadAt  time.Time
 	Expires time.Time
@@ -116,7 +115,7 @@ func (c *Settings) Read(ctx context.Context, tenant uuid.UUID, queue string) (Op
 	if err != nil {
 		return Options{}, fmt.Errorf("read queue settings: %w", err)
 	}
-	q := Options{QueueSettings: options, Exists: exists, ReadAt: now, Expires: now.Add(c.cfg.MaxAge)}
+	q := Options{Stored: options, Exists: exists, ReadAt: now, Expires: now.Add(c.cfg.MaxAge)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !now.Before(e.ReadAt) {

@@ -20,12 +20,12 @@ type database struct {
 	now    time.Time
 }
 
-func (d *database) QueueSettings(context.Context, uuid.UUID, string) (store.QueueSettings, bool, error) {
+func (d *database) QueueSettings(context.Context, uuid.UUID, string) (queues.Stored, bool, error) {
 	d.reads++
 	if d.during != nil {
 		d.during()
 	}
-	return store.QueueSettings{LeaseTime: d.reads}, true, nil
+	return queues.Stored{QueueSettings: store.QueueSettings{LeaseTime: d.reads}}, true, nil
 }
 
 func setup(t *testing.T) (*queues.Settings, *database, func(queue string) int) {

@@ -109,3 +109,21 @@ test("a read-only user sees the defaults and cannot change them", async ({ page,
   await expect(page.getByLabel("Retry limit")).not.toBeEditable();
   await expect(page.getByRole("main").getByRole("button")).toHaveCount(0);
 });
+
+test("the weights of shares are checked and saved as an object", async ({ page }) => {
+  await call(page, "POST", "configure", { queue: "jobs" });
+  await page.goto(address("queue", { queue: "jobs", tab: "options" }));
+  const weights = page.getByLabel("Weights of shares");
+  await weights.fill("vip=10");
+  await expect(page.getByRole("status")).toContainText("Correct this first: Weights of shares");
+  await weights.fill('{"vip": 10, "bulk": 2}');
+  await expect(page.getByText("no effect without a separator")).toBeVisible();
+  await page.getByLabel("Fair shares by prefix").fill("/");
+  await page.getByRole("button", { name: /^(Review|Save)/ }).click();
+  await page.getByRole("dialog").getByRole("button", { name: /^Save/ }).click();
+  await expect(page.getByRole("dialog").getByRole("button", { name: "Close" })).toBeVisible();
+  expect((await call(page, "GET", "resources/queues/jobs")).options).toMatchObject({
+    fairnessSeparator: "/",
+    fairnessWeights: { vip: 10, bulk: 2 },
+  });
+});

@@ -1,12 +1,14 @@
 package commands
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -46,7 +48,30 @@ var (
 		}
 		return value, nil
 	}}
+	weightsOption = optionKind{"weights", parseWeights}
 )
+
+// parseWeights reads a list such as vip=10,trial=2, or a JSON object for names that have such characters.
+func parseWeights(text string) (any, error) {
+	weights := map[string]int{}
+	mistake := errors.New(`use shares with whole numbers, as in vip=10,trial=2 or {"vip":10}`)
+	if text = strings.TrimSpace(text); strings.HasPrefix(text, "{") || text == "" {
+		if json.Unmarshal([]byte(cmp.Or(text, "{}")), &weights) != nil {
+			return nil, mistake
+		}
+		return weights, nil
+	}
+	for entry := range strings.SplitSeq(text, ",") {
+		share, number, _ := strings.Cut(entry, "=")
+		share = strings.TrimSpace(share)
+		weight, err := strconv.Atoi(strings.TrimSpace(number))
+		if _, twice := weights[share]; err != nil || twice {
+			return nil, mistake
+		}
+		weights[share] = weight
+	}
+	return weights, nil
+}
 
 // durationOption takes a duration, or a number that counts the unit.
 func durationOption(unit time.Duration) optionKind {

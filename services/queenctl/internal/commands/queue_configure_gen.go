@@ -26,4 +26,6 @@ var optionFlags = []optionFlag{
 	{"encrypt", boolOption, []string{"encryptionEnabled"}, "", "encrypt new payloads", nil},
 	{"priority", intOption, []string{"priority"}, "", "is stored but has no effect", nil},
 	{"partition-idle", secondsOption, []string{"partitionIdleSeconds"}, "", "remove an empty partition this long after its last use; 0 leaves that to the maintainer", nil},
+	{"fairness-separator", textOption, []string{"fairnessSeparator"}, "", "serve partitions in turns by the part of their names before this text", nil},
+	{"fairness-weights", weightsOption, []string{"fairnessWeights"}, "", "weights of shares, as in vip=10,trial=2 or as JSON; others have 1", nil},
 }

@@ -44,7 +44,7 @@ func withBuiltIn(given map[string]any) map[string]any {
 		all[o.name] = o.fallback
 	}
 	maps.Copy(all, given)
-	return all
+	return withComparableWeights(all)
 }
 
 // stored returns the options that a queue has after a write of given. base has the values of those that given omits.
@@ -58,7 +58,7 @@ func stored(base, given map[string]any) map[string]any {
 	for name, to := range clamps {
 		all[name] = min(max(number(name), to.lowest), to.highest)
 	}
-	return all
+	return withComparableWeights(all)
 }
 
 // readNumber reads decimal digits, so that 010 is ten and not YAML's octal eight.

@@ -34,6 +34,8 @@ var options = []option{
 	{"priority", float64(0), integer(math.MinInt32, 0)},
 	{"ttl", float64(3600), integer(0, time.Second)},
 	{"partitionIdleSeconds", float64(0), integer(0, time.Second)},
+	{"fairnessSeparator", "", readLabel},
+	{"fairnessWeights", weights("{}"), readWeights},
 }
 
 // clamps has the ranges to which the broker limits a value that it has accepted.

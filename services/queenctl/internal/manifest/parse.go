@@ -41,7 +41,7 @@ type Document struct {
 	Number, Line int
 	Kind, Name   string
 
-	// Options are the options and labels that a Queue, Webhook or QueueDefaults sets, as bool, float64 or string.
+	// Options are the options and labels that a Queue, Webhook or QueueDefaults sets, as bool, float64, string or weights.
 	Options map[string]any
 
 	// Queue is the queue of a ConsumerGroup or Webhook.

@@ -37,7 +37,7 @@ type option struct {
 // Definition has the names and the values of an option.
 type Definition struct {
 	Name, Field string   // in the API and in the SDK
-	Type        string   // integer, factor, boolean, text or enum
+	Type        string   // integer, factor, boolean, text, enum or weights
 	Words       []string // the values of an enum
 	Unit        string   // seconds or milliseconds, for an integer that is a duration
 	Default     any
@@ -52,7 +52,7 @@ type kind struct{ JSON, Wire, Go, Flag, Reader, Unit, FormUnit string }
 
 // Python returns the type of a value that is not a time.
 func (k kind) Python() string {
-	return map[string]string{"integer": "int", "number": "float", "boolean": "bool", "string": "str"}[k.JSON]
+	return map[string]string{"integer": "int", "number": "float", "boolean": "bool", "string": "str", "object": "dict[str, int]"}[k.JSON]
 }
 
 var kinds = map[[2]string]kind{
@@ -62,6 +62,7 @@ var kinds = map[[2]string]kind{
 	{"factor"}:                  {"number", "OptionFactor", "float64", "factorOption", "readFactor", "", ""},
 	{"boolean"}:                 {"boolean", "OptionBoolean", "bool", "boolOption", "readBool", "", ""},
 	{"text"}:                    {"string", "OptionLabel", "string", "textOption", "readLabel", "", ""},
+	{"weights"}:                 {"object", "optionWeights", "map[string]int", "weightsOption", "readWeights", "", ""},
 	{"enum"}:                    {"string", "", "string", "textOption", "", "", ""},
 }
 

@@ -47,3 +47,23 @@ func TestLimitsAreAppliedAndExported(t *testing.T) {
 		require.Contains(t, c.run(t, "{"+group+", "+mistake+"}", "apply", "-f", "-").exits(t, 1).stderr, text)
 	}
 }
+
+func TestWeightsAreConfiguredExportedAndApplied(t *testing.T) {
+	t.Parallel()
+	c, other := newTenant(t), newTenant(t)
+	result := func(c *ctl, text string) string {
+		return c.run(t, text, "apply", "-f", "-", "-o", "jsonpath=.documents[*].result").exits(t, 0).lines()[0]
+	}
+	c.ok(t, "queue", "configure", "jobs", "--fairness-separator", "/", "--fairness-weights", "vip=10, 7=2")
+	require.Subset(t, c.optionsOf(t, "jobs"), map[string]any{"fairnessSeparator": "/", "fairnessWeights": map[string]any{"vip": 10.0, "7": 2.0}})
+	require.Equal(t, "unchanged", result(c, "{name: jobs, config: {leaseTime: 300, fairnessSeparator: /, fairnessWeights: {7: 2, vip: 10}}}"))
+	require.Equal(t, "created", result(other, c.ok(t, "queue", "export").stdout))
+	require.Equal(t, c.optionsOf(t, "jobs"), other.optionsOf(t, "jobs"))
+	require.Equal(t, "changed", result(c, "{name: jobs, config: {fairnessSeparator: /, fairnessWeights: {vip: 10}}}"))
+	require.Contains(t, c.run(t, "{name: jobs, config: {fairnessWeights: {vip: 0}}}", "apply", "-f", "-").exits(t, 1).stderr, "from 1 to 1000")
+	require.Contains(t, c.run(t, "", "queue", "configure", "jobs", "--fairness-weights", "vip").exits(t, 1).stderr, "vip=10")
+
+	c.ok(t, "defaults", "set", "--fairness-separator", ":", "--fairness-weights", `{"a=b":3}`)
+	c.ok(t, "defaults", "apply", "--yes")
+	require.Subset(t, c.optionsOf(t, "jobs"), map[string]any{"fairnessWeights": map[string]any{"a=b": 3.0}})
+}

@@ -3538,7 +3538,7 @@ export interface components {
             maxWaitTimeSeconds?: number | null;
             /**
              * Format: int32
-             * @description Has no effect and may be negative. Use separate queues instead. The built-in default is 0.
+             * @description Has no effect and may be negative. Use fairnessWeights or separate queues instead. The built-in default is 0.
              */
             priority?: number | null;
             /**
@@ -3568,6 +3568,12 @@ export interface components {
              * @description Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds. The built-in default is 0.
              */
             partitionIdleSeconds?: number | null;
+            /** @description Divides the partitions into shares that take turns, by the text of their names before this one, such as /. Empty turns that off. The built-in default is empty. */
+            fairnessSeparator?: string | null;
+            /** @description How many messages each of these shares gets for one of any other share. It needs fairnessSeparator. The built-in default is {}. */
+            fairnessWeights?: {
+                [key: string]: number;
+            } | null;
         } | null;
         QueueOptions: {
             leaseTime: number;
@@ -3595,6 +3601,10 @@ export interface components {
             retentionEnabled: boolean;
             encryptionEnabled: boolean;
             partitionIdleSeconds: number;
+            fairnessSeparator: string;
+            fairnessWeights: {
+                [key: string]: number;
+            };
         };
         LabelledQueueOptions: components["schemas"]["QueueOptions"] & {
             namespace: string;

@@ -155,7 +155,7 @@ function Input({
         value={value}
         inputMode={option.unit ? "decimal" : "text"}
         placeholder={option.unit && "not set"}
-        maxLength={255}
+        maxLength={option.weights ? undefined : 255}
         autocomplete="off"
         readOnly={!onInput}
         aria-invalid={invalid}

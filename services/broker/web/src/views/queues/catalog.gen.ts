@@ -24,4 +24,6 @@ export const declared: Option[] = [
   {"default":0,"effect":"Deletes older messages, pending or not, even while retention is off. They do not become dead letters.","key":"maxWaitTimeSeconds","label":"Expiry","section":"retention","unit":"seconds","zero":"off"},
   {"default":false,"effect":"Encrypts new payloads before they are stored. The brokers need QUEEN_ENCRYPTION_KEY.","key":"encryptionEnabled","label":"Encrypt payloads","section":"size"},
   {"default":0,"effect":"Removes a partition that has no messages and was not used for this long, but not within the deduplication window.","key":"partitionIdleSeconds","label":"Remove empty partitions after","section":"retention","unit":"seconds","zero":"the maintainer's setting"},
+  {"default":"","effect":"With / here, acme/order-7 belongs to the share acme. Shares take turns, so that the backlog of one delays no other.","key":"fairnessSeparator","label":"Fair shares by prefix","section":"delivery"},
+  {"default":"{}","effect":"With {\"vip\": 10}, the share vip gets ten messages for each one of another share.","key":"fairnessWeights","label":"Weights of shares","needs":"fairnessSeparator","section":"delivery","weights":true},
 ];

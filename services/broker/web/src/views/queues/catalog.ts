@@ -19,6 +19,8 @@ export interface Option {
   min?: number;
   max?: number;
   fractions?: boolean;
+  /** The text is an object of weights, as JSON. */
+  weights?: boolean;
   choices?: [value: string, text: string][];
   /** The option without which this one has no effect. */
   needs?: keyof typeof prerequisites;
@@ -27,6 +29,7 @@ export interface Option {
 const prerequisites = {
   retentionEnabled: { off: "false", warning: "This has no effect until you switch retention on." },
   retryDelay: { off: "0", warning: "This has no effect without a retry delay." },
+  fairnessSeparator: { off: "", warning: "This has no effect without a separator for fair shares." },
 };
 
 /** Says why the option has no effect, given the values of the others. */

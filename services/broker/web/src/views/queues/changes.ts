@@ -23,11 +23,39 @@ export function inEffect(stored: Stored, key: Option["key"]): string {
   if (key === "retryDelay" && !stored.retryDelayActive) return "0";
   if (key === "maxSize" && stored.maxSizeActive === false) return "0";
   if (key === "deadLetterQueue") return String(stored.deadLetterQueue || stored.dlqAfterMaxRetries);
-  return String(stored[key]);
+  const value = stored[key];
+  return typeof value === "object" ? weightsText(value) : String(value);
+}
+
+type Weights = Record<string, number>;
+
+/** Sorts the shares, so that equal weights have the same text. */
+function weightsText(weights: Weights): string {
+  return JSON.stringify(Object.fromEntries(Object.entries(weights).sort(([a], [b]) => (a < b ? -1 : 1))));
+}
+
+/** Returns undefined for text that is no object of weights. Empty text means none. */
+function parseWeights(text: string): Weights | undefined {
+  try {
+    const parsed: unknown = JSON.parse(text.trim() || "{}");
+    if (typeof parsed !== "object" || parsed === null || Array.isArray(parsed)) return undefined;
+    const valid = (weight: unknown) => typeof weight === "number" && Number.isInteger(weight) && weight >= 1 && weight <= 1000;
+    return Object.values(parsed).every(valid) ? (parsed as Weights) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns valid text in the form that `inEffect` has. */
+function normalized(option: Option, text: string): string {
+  if (problem(option, text)) return text;
+  if (option.weights) return weightsText(parseWeights(text) ?? {});
+  return typeof option.default === "number" ? String(Number(text)) : text;
 }
 
 /** Says what is wrong with the text of an input, if anything. */
 export function problem(option: Option, text: string): string | undefined {
+  if (option.weights && !parseWeights(text)) return 'Enter shares with whole numbers from 1 to 1,000, as in {"vip": 10}.';
   if (typeof option.default !== "number") return undefined;
   const { min = 0, max = largestInteger, fractions } = option;
   const valid = (fractions ? /^\d+(\.\d+)?$/ : /^\d+$/).test(text.trim()) && Number(text) >= min && Number(text) <= max;
@@ -41,14 +69,15 @@ export function changes(saved: Saved, draft: Draft): Change[] {
       const text = draft[option.key];
       if (text === undefined) return [];
       const from = saved(option.key);
-      const to = typeof option.default === "number" && !problem(option, text) ? String(Number(text)) : text;
+      const to = normalized(option, text);
       return to === from ? [] : [{ option, from, to }];
     });
 }
 
 /** The options of a request in merge mode. */
 export function request(list: Change[]): NonNullable<Schema<"QueueOptionsRequest">> {
-  const entries = list.flatMap(({ option: { key, default: initial }, to }): [string, string | number | boolean][] => {
+  const entries = list.flatMap(({ option: { key, default: initial, weights }, to }): [string, unknown][] => {
+    if (weights) return [[key, parseWeights(to)]];
     const value = typeof initial === "number" ? Number(to) : typeof initial === "boolean" ? to === "true" : to;
     if (key === "retryDelay")
       return value === 0
@@ -78,6 +107,7 @@ export function exactDuration(seconds: number): string {
 /** A value in words, such as "1 h" or "off". */
 export function inWords(option: Option, text: string): string {
   if (typeof option.default === "boolean") return text === "true" ? "on" : "off";
+  if (option.weights && text === "{}") return "none";
   if (typeof option.default === "string") return option.choices?.find(([value]) => value === text)?.[1] ?? (text || "none");
   if (text === "") return "not set";
   const value = Number(text);

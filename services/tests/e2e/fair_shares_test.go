@@ -1,0 +1,84 @@
+package e2e_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+// fillShare pushes one message to each of n partitions.
+func (o operator) fillShare(share string, n int) {
+	o.t.Helper()
+	for from := 0; from < n; from += 1000 {
+		var items []harness.Item
+		for i := from; i < min(from+1000, n); i++ {
+			items = append(items, harness.Item{Queue: o.queue, Partition: fmt.Sprint(share, "/", i), Payload: i})
+		}
+		o.b.ForLoad().PushQueued(o.t, items...)
+	}
+}
+
+// sharesServed counts the messages of some pops by share.
+func (o operator) sharesServed(pops int) map[string]int {
+	o.t.Helper()
+	counts := map[string]int{}
+	for range pops {
+		got := o.b.Pop(o.t, o.queue, o.query("batch=11&partitions=11&wait=true&timeout=20000"))
+		for _, m := range got.Messages {
+			share, _, _ := strings.Cut(m.Partition, "/")
+			counts[share]++
+		}
+		o.b.AckOK(o.t, o.group, got.Acks("completed")...)
+	}
+	return counts
+}
+
+func TestSharesAreServedByTheirWeights(t *testing.T) {
+	t.Parallel()
+	b := harness.Start(t, "QUEEN_HOTLIST=true")
+	o := operator{t, b, "jobs", "g"}
+	b.Configure(t, o.queue, `{"fairnessSeparator":"/","fairnessWeights":{"vip":"10"}}`)
+	o.b.Pop(t, o.queue, o.query("wait=true&timeout=500")).RequireEmpty(t)
+	o.fillShare("import", 1000)
+	o.fillShare("vip", 1000)
+	// The first pops may come before a broker has heard of all partitions.
+	harness.Eventually(t, 30*time.Second, "a message of vip", func() bool { return o.sharesServed(1)["vip"] > 0 })
+	require.InDelta(t, 300, o.sharesServed(30)["vip"], 10)
+
+	o.fillShare("acme", 1)
+	for pops := 0; o.sharesServed(1)["acme"] == 0; pops++ {
+		require.Less(t, pops, 40, "it waits behind the backlogs")
+	}
+}
+
+func TestBadFairnessOptionsAreRejectedOrReported(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	many := func(n int) string {
+		weights := map[string]int{}
+		for i := range n {
+			weights[fmt.Sprint(i)] = 1000
+		}
+		return mustJSON(t, weights)
+	}
+	configure := func(options string) harness.Response {
+		return b.Post(t, "/api/v1/configure", fmt.Sprintf(`{"queue":%q,"options":%s}`, q, options))
+	}
+	long := strings.Repeat("é", 255)
+	for _, weights := range []string{`{"a":0}`, `{"a":1001}`, `{"a":1.5}`, `{"a":null}`, `{"a":"x"}`, `[1]`, `"a=1"`, `{"\u0000":1}`, many(1001), `{"a` + long + `":1}`} {
+		res := configure(`{"fairnessWeights":` + weights + `}`)
+		require.Equal(t, http.StatusBadRequest, res.Status, weights)
+		require.Contains(t, res.ErrorText(t), "from 1 to 1000")
+	}
+	for _, weights := range []string{many(1000), `{"` + long + `":1,"":2.0}`, `{}`, `null`} {
+		require.NotContains(t, configure(`{"fairnessSeparator":" ","fairnessWeights":`+weights+`}`).Object(t), "warnings", weights)
+	}
+	require.Contains(t, string(configure(`{"fairnessWeights":{"vip":2}}`).Body), "fairnessSeparator is empty")
+	require.Contains(t, string(configure(`{"fairnessSeparator":"/","fairnessWeights":{"vip/":2}}`).Body), "the text before that")
+}
