@@ -30,6 +30,10 @@ type PushResult struct {
 	MessageID     string     `json:"message_id"`
 	TransactionID string     `json:"transaction_id"`
 	Status        PushStatus `json:"status"`
+	// PartitionID and Offset say where the message or its original is stored, for [Client.Wait]. PartitionID is
+	// empty if the message is buffered or delayed.
+	PartitionID string `json:"partitionId,omitempty"`
+	Offset      int64  `json:"offset,omitempty"`
 	// Error and Detail say why the message failed.
 	Error  string `json:"error,omitempty"`
 	Detail string `json:"detail,omitempty"`

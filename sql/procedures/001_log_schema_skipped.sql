@@ -1,19 +1,32 @@
--- The record of the messages that a cursor has passed although no consumer completed them. Only
--- browsing reads it, and an ack that completes messages does not write it.
+-- The record of the messages that a cursor has passed although no consumer completed them. Browsing
+-- and waits read it, and an ack that completes messages does not write it.
 --
--- Locks: none on an up-to-date database. An upgrade adds the column in its own transaction, which takes
+-- Locks: none on an up-to-date database. An upgrade adds each column in its own transaction, which takes
 -- ACCESS EXCLUSIVE and changes only the catalogue.
--- Re-applying is safe: the column is only added, and the functions keep their signatures.
+-- Re-applying is safe: the columns are only added, and the functions keep their signatures.
 
 -- An array of [first offset, last offset, reason] in ascending order, or NULL.
 ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS skipped JSONB;
 
--- Returns log_consumers.skipped for a new cursor. The body is a single expression, so that the planner inlines it.
+-- One range that covers the offsets which the cursor passes without any ack for them, because retention has deleted them,
+-- conflation leaves them out, or a later message is given up. It is written early, with the lease. Offsets between
+-- two gaps are in it too, so that a conflating group adds nothing to the row.
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS gaps INT8RANGE;
+
+-- Returns log_consumers.gaps for a cursor that goes on at p_next. The body is a single expression, so that the planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_gaps_after_v1(p_gaps INT8RANGE, p_committed BIGINT, p_next BIGINT)
+RETURNS INT8RANGE
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT CASE WHEN p_next > p_committed + 1 THEN int8range(LEAST(lower(p_gaps), p_committed + 1), GREATEST(upper(p_gaps), p_next)) ELSE p_gaps END
+$$;
+
+-- Returns log_consumers.skipped for a new cursor, which has not completed the deleted messages either. The body is a single expression, so that the planner inlines it.
 CREATE OR REPLACE FUNCTION queen.log_skipped_at_start_v1(p_log_start BIGINT, p_committed BIGINT, p_reason TEXT)
 RETURNS JSONB
 LANGUAGE sql STABLE PARALLEL SAFE
 AS $$
-    SELECT CASE WHEN p_committed >= p_log_start THEN jsonb_build_array(jsonb_build_array(p_log_start, p_committed, p_reason)) END
+    SELECT CASE WHEN p_committed >= 0 THEN jsonb_build_array(jsonb_build_array(0, p_committed, p_reason)) END
 $$;
 
 -- Returns log_consumers.skipped after a cursor has moved from p_old to p_new without an ack. A move

@@ -44,17 +44,16 @@ END
 $$;
 
 -- Counts a claim against the limits of its group. p_messages has the number of messages by the id of their queue.
-CREATE OR REPLACE FUNCTION queen.log_spend_v1(p_group TEXT, p_messages JSONB)
+CREATE OR REPLACE FUNCTION queen.log_spend_v1(p_group TEXT, p_messages JSONB, p_now TIMESTAMPTZ)
 RETURNS VOID
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-    v_now TIMESTAMPTZ := clock_timestamp();
-    m     RECORD;
+    m RECORD;
 BEGIN
     FOR m IN SELECT * FROM jsonb_each_text(p_messages) LOOP
         UPDATE queen.log_limits AS l
-        SET limited_until = queen.rate_state_v1(l.limited_until, l.rate, l.burst, v_now) + queen.rate_interval_v1(m.value::int, l.rate)
+        SET limited_until = queen.rate_state_v1(l.limited_until, l.rate, l.burst, p_now) + queen.rate_interval_v1(m.value::int, l.rate)
         WHERE l.queue_id = m.key::uuid AND l.consumer_group = p_group;
     END LOOP;
 END

@@ -127,14 +127,15 @@ BEGIN
         IF row_security_active('queen.log_segments'::regclass) THEN
             PERFORM queen.require_visible_rows_v1();
         END IF;
-        UPDATE queen.log_consumers AS l SET committed = p_last_offset
+        UPDATE queen.log_consumers AS l SET committed = p_last_offset, gaps = queen.log_gaps_after_v1(l.gaps, l.committed, p_last_offset + 1)
         WHERE l.partition_id = p_pid AND l.consumer_group = p_group AND NOT EXISTS (SELECT FROM queen.log_segments AS s WHERE s.partition_id = p_pid);
         RETURN;
     ELSIF v_only_for <> p_group THEN
         -- The cursor moves first, because acks take a lease to cover all offsets after it. See 005_log_ack.sql for the lock.
         PERFORM FROM queen.log_partitions AS p WHERE p.id = p_pid FOR KEY SHARE SKIP LOCKED;
         r_check := CASE WHEN FOUND THEN 'updated' ELSE 'locked' END;
-        UPDATE queen.log_consumers AS l SET committed = queen.log_step_over_v1(p_pid, p_group, r_first) - 1
+        UPDATE queen.log_consumers AS l SET committed = queen.log_step_over_v1(p_pid, p_group, r_first) - 1,
+            gaps = queen.log_gaps_after_v1(l.gaps, l.committed, r_first)
         WHERE l.partition_id = p_pid AND l.consumer_group = p_group AND r_check = 'updated';
         RETURN NEXT;
         RETURN;

@@ -101,7 +101,8 @@ BEGIN
         SET committed = p_last[i], total_consumed = c.total_consumed + p_taken[i],
             worker_id = NULL, batch_end = NULL, lease_acquired_at = NULL, lease_expires_at = NULL,
             retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = NULL, alone = NULL,
-            superseded = queen.log_supersede_v1(c.superseded, c.worker_id), limited_until = p_limited[i]
+            superseded = queen.log_supersede_v1(c.superseded, c.worker_id), limited_until = p_limited[i],
+            gaps = queen.log_gaps_after_v1(c.gaps, c.committed, p_first[i])
         FROM (SELECT generate_subscripts(p_cursors, 1)) AS u (i)
         WHERE c.ctid = p_cursors[i];
     ELSE
@@ -114,7 +115,8 @@ BEGIN
             first_expiry_at = CASE WHEN p_attempt[i] > 1 THEN COALESCE(c.first_expiry_at, c.lease_expires_at) END,
             retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = p_conflated[i],
             alone = p_apart AND p_taken[i] = 1 AND NOT queen.log_concurrent_lease_v1(p_workers[LEAST(i, v_requests)]),
-            superseded = queen.log_supersede_v1(c.superseded, c.worker_id), limited_until = p_limited[i]
+            superseded = queen.log_supersede_v1(c.superseded, c.worker_id), limited_until = p_limited[i],
+            gaps = queen.log_gaps_after_v1(c.gaps, c.committed, p_first[i])
         FROM (SELECT generate_subscripts(p_cursors, 1)) AS u (i)
         WHERE c.ctid = p_cursors[i];
     END IF;
@@ -329,12 +331,13 @@ BEGIN
     CLOSE v_scan;
 
     IF v_n > 0 THEN
+        IF v_spent IS NOT NULL THEN
+            v_now := clock_timestamp(); -- the lease gets the same time, from which a refund counts
+            PERFORM queen.log_spend_v1(p_group, v_spent, v_now);
+        END IF;
         v_written := queen.log_claim_lease_v2(b_cursor, b_first, b_last, b_taken, b_attempt, b_seconds, b_conflated, b_limited,
             p_workers, p_lease_seconds, v_fused OR v_n = 1, p_auto_ack, v_now);
         ASSERT v_written = v_n, 'QPOP a locked cursor has moved';
-        IF v_spent IS NOT NULL THEN
-            PERFORM queen.log_spend_v1(p_group, v_spent);
-        END IF;
     ELSIF v_missing IS NOT NULL THEN
         PERFORM queen.require_key_v1(v_missing);
     END IF;

@@ -92,6 +92,7 @@ BEGIN
         retry_at = NULL, halted_offset = NULL, given_up_offset = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL,
         superseded = queen.log_supersede_v1(l.superseded, l.worker_id),
         limited_until = CASE WHEN p_cause IS NULL AND c.batch_end > p_off THEN queen.log_refund_worker_v1(c, p_off) ELSE c.limited_until END,
+        gaps = queen.log_gaps_after_v1(c.gaps, c.committed, p_off),
         skipped = queen.log_skipped_after_v1(c.skipped, greatest(c.committed, p_off - 1), greatest(c.committed, p_off),
             CASE p_cause WHEN 'skip' THEN 'skip' ELSE 'dead_letter' END),
         total_consumed = c.total_consumed + CASE WHEN c.conflated AND c.batch_end = p_off THEN greatest(p_off - c.committed, 1) ELSE 1 END

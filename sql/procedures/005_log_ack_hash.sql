@@ -190,6 +190,7 @@ BEGIN
     IF v_action = 'count_retry' THEN
         v_counts := v_counts || jsonb_build_object(v_signal_off::TEXT, v_retries + 1);
     ELSIF v_action = 'drop' THEN
+        c.gaps := queen.log_gaps_after_v1(c.gaps, v_new, v_signal_off);
         v_new := v_signal_off;
     END IF;
     IF v_action IN ('count_retry', 'release') THEN
@@ -251,7 +252,7 @@ BEGIN
                 WHEN v_action = 'dead_letter' THEN greatest(c.lease_expires_at, clock_timestamp() + INTERVAL '10 seconds')
                 WHEN NOT v_end THEN c.lease_expires_at END,
             batch_retry_count = COALESCE(v_max_retries, 0),
-            retry_counts = NULLIF(v_counts, '{}'), limited_until = c.limited_until,
+            retry_counts = NULLIF(v_counts, '{}'), limited_until = c.limited_until, gaps = c.gaps,
             attempt_offset = CASE WHEN v_action <> 'complete' THEN c.attempt_offset END,
             attempt_count = CASE WHEN v_action <> 'complete' THEN c.attempt_count ELSE 0 END
         WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;

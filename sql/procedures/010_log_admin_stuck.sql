@@ -240,7 +240,7 @@ BEGIN
     ELSIF r_offset > queen.log_head_v1(v_cursor, v_partition.log_start, v_partition.last_offset) THEN
         -- The cursor passes the replays for other groups, and what conflation leaves out. That makes the message the head.
         UPDATE queen.log_consumers AS c
-        SET committed = r_offset - 1,
+        SET committed = r_offset - 1, gaps = queen.log_gaps_after_v1(c.gaps, c.committed, r_offset),
             total_consumed = c.total_consumed + r_offset - 1 - queen.log_passed_v1(r_pid, v_partition.replay_end, p_group, c.committed)
         WHERE c.partition_id = r_pid AND c.consumer_group = p_group;
     END IF;

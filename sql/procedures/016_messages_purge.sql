@@ -57,7 +57,8 @@ BEGIN
     LOOP
         UPDATE queen.log_consumers AS c
         SET committed = u.last, batch_end = NULL, worker_id = NULL, lease_expires_at = NULL, lease_acquired_at = NULL,
-            attempt_offset = NULL, attempt_count = 0, superseded = queen.log_supersede_v1(c.superseded, c.worker_id)
+            attempt_offset = NULL, attempt_count = 0, superseded = queen.log_supersede_v1(c.superseded, c.worker_id),
+            skipped = queen.log_skipped_after_v1(c.skipped, c.committed, u.last, 'unknown')
         FROM unnest(v_group.row_id, v_group.lasts) AS u (row_id, last)
         WHERE c.ctid = u.row_id AND c.committed < u.last;
         PERFORM queen.log_release_holds_v1(v_group.pids, v_group.name);

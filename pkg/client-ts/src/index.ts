@@ -30,3 +30,4 @@ export type { SqlTransaction } from "./sql.js";
 export type { CancelResult, Schedule, ScheduleOptions, Timer, TimerOptions } from "./timers.js";
 export type { Transaction, TransactionResult } from "./transaction.js";
 export type { QueenOptions } from "./transport.js";
+export type { WaitOptions, WaitState } from "./waits.js";

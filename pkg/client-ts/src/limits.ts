@@ -1,6 +1,5 @@
-import { checkName, checkOptions } from "./check.js";
+import { checkOptions } from "./check.js";
 import { InvalidInputError } from "./errors.js";
-import { path } from "./transport.js";
 
 /** The rate limits of a group in a queue. They hold over all brokers and consumers, and count redeliveries. */
 export interface Limits {
@@ -14,10 +13,6 @@ export interface Limits {
 }
 
 const NAMES = ["ratePerSecond", "burst", "partitionRatePerSecond", "partitionBurst"] as const;
-
-export function limitsPath(queue: string, group: string): string {
-  return path`/api/v1/consumer-groups/${checkName("the group", group)}/queues/${checkName("the queue", queue)}/limits`;
-}
 
 export function checkLimits(limits: Limits): Limits {
   checkOptions("setLimits", limits, NAMES);

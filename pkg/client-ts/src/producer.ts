@@ -24,6 +24,9 @@ export interface PushResult {
   status: "queued" | "duplicate" | "buffered";
   id: string;
   transactionId: string;
+  /** Where the message or its original is stored, unless it is buffered or delayed. */
+  partitionId?: string;
+  offset?: number;
 }
 
 /** Some messages of `pushMany` failed. The others are stored. */
@@ -69,6 +72,8 @@ interface Partition {
 interface ItemResult {
   status: PushResult["status"] | "failed";
   message_id: string;
+  partitionId?: string;
+  offset: number;
   error?: string;
   detail?: string;
 }
@@ -249,12 +254,12 @@ function applyResults(batch: Pending[], results: ItemResult[]): void {
   results.forEach(({ status }, i) => {
     if (status === "queued" || status === "buffered") lastStored.set(batch[i]!.partition, i);
   });
-  results.forEach(({ status, message_id: id, error, detail }, i) => {
+  results.forEach(({ status, message_id: id, partitionId, offset, error, detail }, i) => {
     const pending = batch[i]!;
     if (pending.partition.error) return;
     if (status === "queued" || status === "buffered" || status === "duplicate") {
       pending.settled = true;
-      return pending.resolve({ status, id, transactionId: pending.transactionId });
+      return pending.resolve({ status, id, transactionId: pending.transactionId, ...(partitionId && { partitionId, offset }) });
     }
     const message = [error ?? "the message was not stored", detail].filter(Boolean).join(": ");
     // If a later message is stored, a retry would put this one behind it.

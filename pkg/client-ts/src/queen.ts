@@ -3,7 +3,7 @@ import { type Consumer, RunningConsumer } from "./consumer.js";
 import { InvalidInputError, NotFoundError, QueenError } from "./errors.js";
 import { encode } from "./json.js";
 import * as keys from "./keys.js";
-import { checkLimits, type Limits, limitsOf, limitsPath } from "./limits.js";
+import { checkLimits, type Limits, limitsOf } from "./limits.js";
 import { log } from "./log.js";
 import type { Message } from "./message.js";
 import { prepare, PUSH_OPTIONS, type PushItem, type PushOptions } from "./outgoing.js";
@@ -14,6 +14,7 @@ import * as sql from "./sql.js";
 import * as timers from "./timers.js";
 import { Operations, type Transaction, type TransactionResult } from "./transaction.js";
 import { checkResults, path, type QueenOptions, type Query, Transport, withQuery } from "./transport.js";
+import { waitBody, type WaitOptions, type WaitState } from "./waits.js";
 
 /** The options of a raw call. */
 export interface RequestOptions {
@@ -133,18 +134,28 @@ export class Queen {
    */
   async setLimits(queue: string, group: string, limits: Limits): Promise<Limits> {
     return limitsOf(
-      await this.request("PUT", limitsPath(queue, group), { body: checkLimits(limits), idempotent: true }),
+      await this.request("PUT", `${groupPath(queue, group)}/limits`, { body: checkLimits(limits), idempotent: true }),
     );
   }
 
   /** Returns the rate limits of a group, which are `{}` if it has none. */
   async getLimits(queue: string, group: string): Promise<Limits> {
-    return limitsOf(await this.request("GET", limitsPath(queue, group)));
+    return limitsOf(await this.request("GET", `${groupPath(queue, group)}/limits`));
   }
 
   /** Removes the rate limits of a group. */
   async deleteLimits(queue: string, group: string): Promise<void> {
-    await this.request("DELETE", limitsPath(queue, group), { idempotent: true });
+    await this.request("DELETE", `${groupPath(queue, group)}/limits`, { idempotent: true });
+  }
+
+  /**
+   * Resolves when a group has passed a message, a partition or a queue, cannot do so, or the time is up. None of these
+   * rejects, so compare the state with `"completed"`.
+   */
+  async waitFor(queue: string, group: string, options: WaitOptions = {}): Promise<WaitState> {
+    const body = waitBody(options);
+    const request = { body, idempotent: true, timeout: this.#transport.timeout + body.timeout };
+    return (await this.request<{ state: WaitState }>("POST", `${groupPath(queue, group)}/wait`, request)).state;
   }
 
   /** Pushes a message later. It replaces the timer that has the same queue and key. A sweeper must be running. */
@@ -237,4 +248,8 @@ export class Queen {
     });
     return json;
   }
+}
+
+function groupPath(queue: string, group: string): string {
+  return path`/api/v1/consumer-groups/${checkName("the group", group)}/queues/${checkName("the queue", queue)}`;
 }

@@ -48,6 +48,13 @@ func (m *model) ack(r reader, lease string, items []item) (out ackOutcome) {
 			it.unapplied = it != head || c.batchEnd < 0
 		}
 	}
+	if first := before + 1; c.batchEnd < 0 {
+		m.complete(r, first, c.committed)
+	} else if c.conflated {
+		m.complete(r, max(first, c.batchEnd), c.committed)
+	} else {
+		m.complete(r, max(first, c.attemptOffset), c.committed)
+	}
 	c.consumed += c.committed - before
 	if c.conflated && c.committed > before {
 		m.seen["conflated ack"]++
@@ -160,6 +167,7 @@ func (m *model) fail(r reader, c *cursor, head *item) ackOutcome {
 	}
 	spent := m.spent[r][at]
 	out := ackOutcome{released: true}
+	m.refund(r, c, head, at)
 	c.release()
 	switch exhausted := head.status == "failed" && spent >= m.retryLimit; {
 	case (exhausted || head.status == "unprocessable") && m.halts:

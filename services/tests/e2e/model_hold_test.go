@@ -82,7 +82,7 @@ func (c *cursor) pass(at int, conflated bool) {
 	if c.consumed++; conflated {
 		c.consumed += at - 1 - c.committed
 	}
-	c.committed = at
+	c.committed, c.hasGaps = at, c.hasGaps || at > c.committed+1
 }
 
 func (m *model) deadLetter(r reader, at int, cause string, conflated bool) {
@@ -136,6 +136,7 @@ func (m *model) seek(r reader, next int) {
 	if c.halted >= 0 || c.waiting {
 		m.seen["hold ended by a seek or purge"]++
 	}
+	maps.DeleteFunc(m.completed, func(at position, _ bool) bool { return at.reader == r && at.offset >= next })
 	c.committed = next - 1
 	c.restart()
 }

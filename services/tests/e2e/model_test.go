@@ -24,6 +24,10 @@ type model struct {
 	replays    map[string]replay      // by transaction id
 	delayed    []delayedPush          // in the order of their pushes
 	seen       map[string]int         // how often each rule applied, over all sequences
+
+	limits map[string]modelLimit // by group
+	// A seek back removes messages from completed, but not from everCompleted.
+	completed, everCompleted map[position]bool
 }
 
 // modelOptions are the options of the queue.
@@ -63,6 +67,8 @@ type cursor struct {
 	stored           bool        // the row has been seen in the database
 	beganBelow       bool        // it began among purged offsets, which acks may or may not count as consumed
 	mayForget        bool        // a whole batch was just completed, which may discard the retry counts above it
+	hasGaps          bool        // it may have passed messages of which the database keeps no exact record
+	concurrent       bool        // the lease is that of a worker
 	conflated, alone bool        // properties of the lease
 	awaited          int         // the message whose retry was delayed and is not delivered yet, or -1
 	suspectEnd       int         // the end of the last batch that expired, or -1
@@ -74,6 +80,7 @@ func newModel(seen map[string]int) *model {
 	return &model{
 		partitions: map[string][]string{}, start: map[string]int{}, cursors: map[reader]*cursor{}, registered: map[string]bool{},
 		conflates: map[string]bool{}, pauses: map[reader]bool{}, spent: map[reader]map[int]int{}, replays: map[string]replay{}, seen: seen,
+		limits: map[string]modelLimit{}, completed: map[position]bool{}, everCompleted: map[position]bool{},
 	}
 }
 
@@ -140,7 +147,7 @@ func (m *model) register(group string, tail bool) {
 // due returns how many messages a pop of the partition delivers now, if its batch size allows.
 func (m *model) due(r reader) int {
 	c := m.peek(r)
-	if c.live || m.held(r) {
+	if c.live || m.held(r) || m.allowance(r) == 0 {
 		return 0
 	}
 	from := m.wanted(r) - 1
@@ -157,7 +164,7 @@ func (m *model) due(r reader) int {
 	for n < len(offsets) && offsets[n] == offsets[0]+n { // a batch ends before a replay for another group
 		n++
 	}
-	return n
+	return min(n, m.allowance(r))
 }
 
 // deliver moves a cursor as a pop does that takes n messages from it, and returns the offset of the first one.
@@ -168,8 +175,10 @@ func (m *model) deliver(r reader, n int, worker string, auto, alone bool) (first
 	if m.conflates[r.group] {
 		first, next = m.newest(r), c.committed+1
 	}
-	c.awaited = -1
+	c.awaited, c.hasGaps = -1, c.hasGaps || first > c.committed+1
+	m.spend(r, n)
 	if auto {
+		m.complete(r, first, first+n-1)
 		c.committed = first + n - 1
 		c.consumed += n
 		c.release()

@@ -65,6 +65,7 @@ func (s *machine) compare() {
 		require.Equal(s.rt, c.String(), row.String(), "cursor of %s on %s", r.group, r.partition)
 	}
 	s.compareDead()
+	s.compareWaits()
 }
 
 func (s *machine) compareDead() {

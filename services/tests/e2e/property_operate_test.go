@@ -109,7 +109,7 @@ func (s *machine) skip() {
 	require.Equal(s.rt, head, skipped.Offset)
 	c := s.m.cursors[r]
 	if wanted := s.m.wanted(r); wanted > s.m.next(r) && c.halted < 0 && c.awaited <= c.committed && !c.conflated {
-		c.committed = wanted - 1
+		c.committed, c.hasGaps = wanted-1, true
 	}
 	s.m.deadLetter(r, head, causeSkip, s.m.conflates[r.group] && c.halted < 0 && c.awaited < 0)
 }

@@ -93,6 +93,8 @@ func (s *machine) popPartition(p modelPop, partition string, batch int) (want in
 	if exists {
 		s.m.seed(r, p.tail)
 		want = min(batch, s.m.due(r))
+	}
+	if exists && s.m.allowance(r) > 0 {
 		s.m.countExpiry(r)
 		s.m.stepOver(r)
 	}
@@ -115,9 +117,9 @@ func (s *machine) popWide(p modelPop, batch, width int) {
 		got := s.send(p, harness.PopPath(s.queue, fmt.Sprintf("batch=%d&partitions=%d", batch, width)+p.query))
 		s.delivered(p, got, batch)
 		require.LessOrEqual(s.rt, got.PartitionsClaimed, width)
-		for _, partition := range got.Partitions() {
-			delete(ready, partition)
-		}
+		maps.DeleteFunc(ready, func(partition string, _ bool) bool {
+			return slices.Contains(got.Partitions(), partition) || s.m.allowance(reader{partition, p.group}) == 0
+		})
 		batch, width = batch-len(got.Messages), width-got.PartitionsClaimed
 		if batch == 0 || width == 0 || len(ready) == 0 {
 			return
@@ -158,6 +160,7 @@ func (s *machine) delivered(p modelPop, response harness.Popped, batch int) {
 			require.Equal(s.rt, 1, total, "a message of %v is suspected, but not alone", r)
 		}
 		first, attempt := s.m.deliver(r, len(got), response.LeaseID, p.auto, total == 1 && !p.concurrent)
+		s.m.cursors[r].concurrent = p.concurrent
 		ids := s.m.partitions[partition][first : first+len(got)]
 		for i, m := range got {
 			require.Equal(s.rt, []any{ids[i], `"` + s.m.original(ids[i]) + `"`, int64(first + i), attempt},

@@ -69,12 +69,15 @@ func checkModel(t *testing.T, b *harness.Broker, kills bool) {
 			return
 		}
 		run++
+		ctx, endWaits := context.WithCancel(t.Context())
 		s := &machine{
-			rt: modelT{rt, t, &logged}, b: b, m: newModel(seen), queue: fmt.Sprintf("%s-%d", prefix, run), ctx: t.Context(), unannounced: map[reader]bool{},
+			rt: modelT{rt, t, &logged}, b: b, m: newModel(seen), queue: fmt.Sprintf("%s-%d", prefix, run), ctx: ctx, unannounced: map[reader]bool{},
 		}
 		// Few groups let the steps of a sequence meet on the same cursors.
 		s.m.groups = rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"g1", "g2", "g3", harness.QueueMode}), 1, 3, rapid.ID).Draw(rt, "groups")
 		defer b.DeleteQueue(t, s.queue) // the totals of the next sequence must be its own
+		defer s.waits.Wait()
+		defer endWaits()
 		s.configure()
 		s.push()
 		actions := s.actions(kills && limit < 0)
@@ -114,6 +117,8 @@ type machine struct {
 	// of a group. A broker may go on leaving them out of pops of the whole queue.
 	unannounced map[reader]bool
 	compared    time.Time // when the latest comparison of backlogs began
+	waits       sync.WaitGroup
+	reported    sync.Map // the positions that waits have reported as completed
 }
 
 // actions returns the steps by name. A step that is listed twice is chosen twice as often.
@@ -125,6 +130,7 @@ func (s *machine) actions(kills bool) map[string]func(*rapid.T) {
 		"configure": s.configure, "pause": s.pause, "resume": s.resume, "resume more": s.resume, "skip": s.skip, "stuck": s.stuck,
 		"consume": s.consume, "seek": s.seek, "purge": s.purge, "backlog": s.compareBacklog,
 		"replay": s.replay, "replay more": s.replay, "push delayed": s.pushDelayed, "become due": s.becomeDue,
+		"limit": s.limit, "ask about": s.askAbout, "begin wait": s.beginWait,
 	}
 	if kills {
 		steps["kill"] = s.kill

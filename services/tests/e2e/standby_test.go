@@ -52,7 +52,7 @@ func withoutStandby(t *testing.T, db *harness.Database) (back func()) {
 
 // storesNothing reports whether an attempt only reads the database, or only changes a broker's memory.
 func storesNothing(a attempt) bool {
-	return strings.HasPrefix(a.route, "GET ") || strings.HasSuffix(a.route, "/seek-preview") || strings.Contains(a.query, "dryRun") ||
+	return strings.HasPrefix(a.route, "GET ") || strings.HasSuffix(a.route, "/seek-preview") || strings.HasSuffix(a.route, "/wait") || strings.Contains(a.query, "dryRun") ||
 		slices.Contains([]string{
 			"POST /api/v1/fetch", "POST /api/v1/partitions/changed", "POST /api/v1/resources/kv/list", "POST /streams/v1/state/get",
 			"POST /api/v1/ephemeral/push", "POST /api/v1/ephemeral/ack", "POST /api/v1/ephemeral/reset", "POST /internal/api/notify",

@@ -43,6 +43,7 @@ func attemptsToRead() []attempt {
 		{"GET /api/v1/resources/consumer-groups", "queue={queue}", ""},
 		{"POST /api/v1/consumer-groups/{group}/queues/{queue}/seek-preview", "", `{"toEnd":true}`},
 		{"POST /api/v1/consumer-groups/{group}/queues/{queue}/partitions/{partition}/seek-preview", "", `{"toEnd":true}`},
+		{"POST /api/v1/consumer-groups/{group}/queues/{queue}/wait", "", `{"partitionId":"{partitionId}","offset":0,"timeout":0}`},
 		{"POST /api/v1/partitions/changed", "", `{"entries":[{"queue":"{queue}"}]}`},
 		{"POST /api/v1/fetch", "", `{"entries":[{"queue":"{queue}","partition":"{partition}","offset":0}]}`},
 		{"GET /api/v1/staging", "", ""},

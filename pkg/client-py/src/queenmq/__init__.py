@@ -33,6 +33,7 @@ from ._settings import ConsumeOptions
 from ._timers import Schedule, Timer
 from ._transaction import Transaction, TransactionResult
 from ._transport import ClientOptions
+from ._waits import WaitOptions, WaitState
 
 __all__ = [
     "AsyncConsumer",
@@ -69,5 +70,7 @@ __all__ = [
     "TransactionResult",
     "UnauthenticatedError",
     "UnavailableError",
+    "WaitOptions",
+    "WaitState",
     "run_all",
 ]

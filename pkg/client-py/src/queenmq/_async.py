@@ -153,6 +153,7 @@ class AsyncQueen(AsyncOnly):
     set_limits = _in_thread(Queen.set_limits)
     get_limits = _in_thread(Queen.get_limits)
     delete_limits = _in_thread(Queen.delete_limits)
+    wait_for = _in_thread(Queen.wait_for)
     set_timer = _in_thread(Queen.set_timer)
     cancel_timer = _in_thread(Queen.cancel_timer)
     set_schedule = _in_thread(Queen.set_schedule)

@@ -48,6 +48,9 @@ class PushResult:
     lost. `buffered` means that the message is in the broker's spool."""
     id: str
     transaction_id: str
+    partition_id: str | None = None
+    """With `offset`, where the message or its original is stored, unless it is buffered or delayed."""
+    offset: int | None = None
 
 
 class PushManyError(QueenError):

@@ -234,7 +234,8 @@ def _apply(batch: list[_Pending], results: list[Any]) -> None:
         if pending.partition.error:
             continue
         if result["status"] in ("queued", "buffered", "duplicate"):
-            pending.result = PushResult(result["status"], result["message_id"], pending.transaction_id)
+            position = result.get("partitionId"), result.get("offset")
+            pending.result = PushResult(result["status"], result["message_id"], pending.transaction_id, *position)
             continue
         message = ": ".join(filter(None, [result.get("error") or "the message was not stored", result.get("detail")]))
         if last_stored.get(pending.partition, -1) > i:

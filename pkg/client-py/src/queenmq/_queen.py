@@ -13,6 +13,7 @@ from . import _keys as keys
 from . import _limits as limits
 from . import _sql as sql
 from . import _timers as timers
+from . import _waits as waits
 from ._consumer import Consumer
 from ._errors import InvalidInputError, NotFoundError, QueenError
 from ._json import encode, parse_time
@@ -163,6 +164,16 @@ class Queen:
     def delete_limits(self, queue: str, group: str) -> None:
         """Removes the rate limits of a group."""
         self._transport.send("DELETE", limits.path(queue, group))
+
+    def wait_for(self, queue: str, group: str, **options: Unpack[waits.WaitOptions]) -> waits.WaitState:
+        """Returns when a group has passed a message, a partition or a queue, cannot do so, or the time is up.
+
+        None of these raises, so compare the state with "completed". "skipped" means that the group has passed the
+        messages, but is not known to have completed all. With "halted" and "paused" it needs an operator first.
+        """
+        path, body = route("/api/v1/consumer-groups/{}/queues/{}/wait", group, queue), waits.body(options)
+        timeout = self._transport.timeout + body["timeout"] / 1000
+        return cast(waits.WaitState, self._transport.send("POST", path, encode(body), timeout=timeout).json["state"])
 
     def set_timer(
         self, queue: str, key: check.Name, data: object, *, delay: check.Seconds, **options: Unpack[MessageOptions]

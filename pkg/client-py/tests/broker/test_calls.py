@@ -111,3 +111,14 @@ def test_rate_limits_are_set_read_and_deleted(queen, name):
     assert queen.get_limits(name, "a/b") == limits
     queen.delete_limits(name, "a/b")
     assert queen.get_limits(name, "a/b") == {}
+
+
+def test_a_wait_ends_when_the_group_has_completed_the_message(queen, name, receive):
+    pushed = queen.push(name, 1, partition=7)
+    assert queen.wait_for(name, "__QUEUE_MODE__", message=pushed, timeout=0) == "timeout"
+    receive(name)
+    for options in ({"message": pushed}, {"partition": 7, "offset": 0}, {}):
+        assert queen.wait_for(name, "__QUEUE_MODE__", **options) == "completed"
+    for bad in ({"message": queen.push(name, 2, delay=3600)}, {"partition": None}, {"message": pushed, "offset": 0}):
+        with pytest.raises(InvalidInputError):
+            queen.wait_for(name, "g", **bad)

@@ -37,6 +37,19 @@ describe("with a broker", { concurrency: true }, () => {
     assert.deepEqual(await queen.getLimits(queue, "a/b"), {});
   });
 
+  test("a wait ends when the group has completed the message", async () => {
+    const queue = unique();
+    const message = await queen.push(queue, 1, { partition: 7 });
+    assert.equal(await queen.waitFor(queue, "g", { message, timeout: 0 }), "timeout");
+    const waits = [{ message }, { partition: 7, offset: 0 }, {}].map((options) => queen.waitFor(queue, "g", options));
+    await collect({ queue, group: "g" }, { count: 1 });
+    assert.deepEqual(await Promise.all(waits), ["completed", "completed", "completed"]);
+    const delayed = await queen.push(queue, 2, { delayMs: HOUR_MS });
+    for (const bad of [{ message: delayed }, { partition: undefined }, { message, offset: 0 }]) {
+      await assert.rejects(queen.waitFor(queue, "g", bad), InvalidInputError);
+    }
+  });
+
   test("a message that the broker rejects fails alone", async () => {
     const queue = unique();
     const items = [{ data: 1 }, { data: 2, headers: { big: "x".repeat(9000) } }, { data: 3 }];

@@ -30,6 +30,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/spool"
 	"github.com/queenmq/queen/services/broker/internal/features/sqs"
 	"github.com/queenmq/queen/services/broker/internal/features/sqs/sqsapi"
+	"github.com/queenmq/queen/services/broker/internal/features/waits"
 	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
@@ -71,6 +72,7 @@ type App struct {
 	spool     *spool.Spool // nil without a folder
 	sqs       *sqsapi.API  // nil if the SQS API is off
 	sqsEngine *sqs.Service // likewise
+	waits     *waits.Service
 	webhooks  *webhooks.Service
 
 	state     atomic.Int32

@@ -21,6 +21,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
@@ -92,7 +93,7 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 		return doc, err
 	})
 	require.Regexp(t, `"leaseTime": ?77`, string(stored))
-	must(f, func(c *entry.Call) ([]wire.PushResult, error) {
+	must(f, func(c *entry.Call) ([]produce.Result, error) {
 		return f.core.Messages.Push(ctx, c, []wire.PushItem{{Queue: at.Queue, Payload: []byte(`1`), Headers: []byte(`{ "a": "b" }`)}, {Queue: at.Queue, Payload: []byte(`2`)}})
 	})
 	other := *f

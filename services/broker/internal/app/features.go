@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/streams"
 	"github.com/queenmq/queen/services/broker/internal/features/tenants"
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
+	"github.com/queenmq/queen/services/broker/internal/features/waits"
 	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
@@ -51,6 +52,7 @@ func (a *App) buildFeatures() (err error) {
 	findings.Build(c, api, a.spool, a.ephemeral)
 	streams.Build(c, api)
 	tenants.Build(c, api)
+	a.waits = waits.Build(c, api)
 	transact.Build(c, api, kv.Build(c, api), timers.Build(c, api).Edge)
 	if a.webhooks, err = webhooks.Build(c, api, a.admin); err != nil {
 		return err
@@ -94,7 +96,7 @@ func (a *App) buildAPI() (_ *httpapi.API, err error) {
 
 // poll runs the polls for all waiting requests until ctx ends.
 func (a *App) poll(ctx context.Context) error {
-	polls := a.core.Polls()
+	polls := append(a.core.Polls(), a.waits.Poll())
 	if a.sqsEngine != nil {
 		polls = append(polls, a.sqsEngine.Poll())
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/round"
 )
 
@@ -89,7 +90,7 @@ func TestDuplicates(t *testing.T) {
 	require.Equal(t, []string{"x", "x"}, ids(e.popped("off")))
 }
 
-func statuses(rs []wire.PushResult) []string {
+func statuses(rs []produce.Result) []string {
 	out := make([]string, len(rs))
 	for i := range rs {
 		out[i] = rs[i].Status
@@ -100,7 +101,7 @@ func statuses(rs []wire.PushResult) []string {
 func TestOneIDPushedConcurrentlyIsStoredOnce(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
-	all := make([]wire.PushResult, 8)
+	all := make([]produce.Result, 8)
 	var wg sync.WaitGroup
 	for i := range all {
 		wg.Go(func() {

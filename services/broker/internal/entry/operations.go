@@ -46,7 +46,8 @@ var (
 	WriteKeys     = &Operation{Name: "write keys", Roles: Consumers}
 	WriteTrace    = &Operation{Name: "write trace", Roles: Consumers}
 	FindQueue     = &Operation{Name: "find queue", Roles: Readers | Producers} // SQS producers need its URL and attributes
-	Read          = &Operation{Name: "read", Roles: Readers}                   // anything of the caller's tenant
+	Wait          = &Operation{Name: "wait", Roles: Readers}
+	Read          = &Operation{Name: "read", Roles: Readers} // anything of the caller's tenant
 )
 
 // The administration of one tenant.

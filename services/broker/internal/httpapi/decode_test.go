@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/produce"
 )
 
 func gzipOf(text string) string {
@@ -82,7 +83,7 @@ func TestBodiesAreDecoded(t *testing.T) {
 	for _, fast := range []bool{false, true} {
 		b := setup(t, func(c *parts) { c.http.FastPath = fast })
 		payloads := make(chan string, 1)
-		b.push = func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
+		b.push = func(_ context.Context, items []wire.PushItem) ([]produce.Result, error) {
 			payloads <- string(items[0].Payload)
 			return nil, nil
 		}

@@ -53,11 +53,11 @@ func (c *Exchange) serve(r *Route, handler echo.HandlerFunc) error {
 
 // outliveClient keeps a request that changes something running when its client closes
 // the connection. The server cannot tell a client that has left from one that closed
-// only its sending half and waits for the response. Reads, fetches and pops are cancelled,
+// only its sending half and waits for the response. Reads, fetches, waits and pops are cancelled,
 // because a pop would lease messages that no client receives.
 func (c *Exchange) outliveClient(route *Route) {
 	switch r := c.Request(); {
-	case route.Method == http.MethodGet, route.Path == FetchPath:
+	case route.Method == http.MethodGet, route.Path == FetchPath, route.Operation == entry.Wait:
 	case r.TLS == nil && (route.Operation == entry.Push || route.Operation == entry.Ack):
 		listener.Unwatch(r) // the same effect, without copying the request
 	default:

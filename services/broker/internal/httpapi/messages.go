@@ -3,8 +3,10 @@ package httpapi
 import (
 	"errors"
 	"net/http"
+	"strconv"
 
 	"github.com/go-json-experiment/json/jsontext"
+	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
@@ -52,7 +54,36 @@ func (a *API) push(c *Exchange) error {
 	default:
 		a.metrics.pushed.Add(int64(len(items)))
 	}
-	return c.RespondIn(status, wire.PushResultsSize(results), func(dst []byte) []byte { return wire.AppendPushResults(dst, results) })
+	return c.RespondIn(status, pushResultsSize(results), func(dst []byte) []byte { return appendPushResults(dst, results) })
+}
+
+// pushResultsSize estimates the size of the response from its first result.
+func pushResultsSize(results []produce.Result) int {
+	if len(results) == 0 {
+		return len("[]")
+	}
+	const positionBytes = 80
+	return len(results) * (wire.PushResultsSize([]wire.PushResult{results[0].PushResult}) + positionBytes)
+}
+
+// appendPushResults adds the positions to the released form of the results.
+func appendPushResults(dst []byte, results []produce.Result) []byte {
+	if len(results) == 0 {
+		return append(dst, "[]"...)
+	}
+	for i := range results {
+		r, start := &results[i], len(dst)
+		dst = wire.AppendPushResults(dst, []wire.PushResult{r.PushResult})
+		if dst = dst[:len(dst)-len("}]")]; i > 0 {
+			dst[start] = ',' // in place of the bracket
+		}
+		if r.PartitionID != uuid.Nil {
+			dst = strconv.AppendInt(append(dst, `,"offset":`...), r.Offset, 10)
+			dst = append(wire.AppendUUID(append(dst, `,"partitionId":"`...), r.PartitionID), '"')
+		}
+		dst = append(dst, '}')
+	}
+	return append(dst, ']')
 }
 
 // ack handles POST /api/v1/ack.

@@ -1626,6 +1626,63 @@ paths:
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
+  /api/v1/consumer-groups/{group}/queues/{queue}/wait:
+    post:
+      operationId: waitForGroup
+      summary: Wait until a group has passed a message, a partition or a queue
+      description: |
+        With `offset`, it waits for that message. Without it, it waits for all that the partition holds now, and without a
+        partition for all that the queue holds now. It changes nothing. `__sqs__` is rejected.
+      tags: [consumer groups]
+      x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/groupInPath'}
+        - {$ref: '#/components/parameters/queueInPath'}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                partition: {type: [string, "null"], minLength: 1, maxLength: 255}
+                partitionId:
+                  type: [string, "null"]
+                  format: uuid
+                  description: From the result of a push, with or without `partition`. It tells apart partitions that had the same name.
+                offset: {type: [integer, "null"], format: int64, minimum: 0, description: It needs `partition` or `partitionId`.}
+                timeout: {type: [integer, "null"], minimum: 0, maximum: 3600000, description: In milliseconds. The default is 30000.}
+            example: {partition: customer-7, offset: 41, timeout: 5000}
+      responses:
+        "200":
+          description: The wait has ended.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [state]
+                properties:
+                  state:
+                    type: string
+                    enum: [completed, skipped, halted, paused, timeout]
+                    description: |
+                      `completed`: the group has completed all of the messages. `skipped`: it has passed them, but is not known to have
+                      completed all. `halted` and `paused`: it needs an operator first. `timeout`: it has not passed them yet.
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404":
+          description: There is no such queue, or no partition with that name.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
   /api/v1/consumer-groups/{group}/queues/{queue}/pause:
     post:
       operationId: pauseGroup
@@ -5547,6 +5604,8 @@ components:
           description: |
             `queued` means committed. For a `duplicate` nothing was written. `buffered` means on the
             broker's disk, to be committed later. `failed` means neither committed nor buffered.
+        offset: {type: integer, format: int64, minimum: 0, description: 'Of the message or, for a duplicate, of its original. A buffered or delayed item has none yet.'}
+        partitionId: {type: string, format: uuid, description: It comes with `offset`.}
         error: {type: string, description: Why the item failed.}
         detail: {type: string, description: 'A human-readable cause, if the database caused the failure.'}
 

@@ -39,6 +39,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/streams"
 	"github.com/queenmq/queen/services/broker/internal/features/tenants"
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
+	"github.com/queenmq/queen/services/broker/internal/features/waits"
 	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
@@ -54,7 +55,7 @@ func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 // fakes stand in for the engines. A test may replace each function; the defaults return
 // recognisable values.
 type fakes struct {
-	push      func(ctx context.Context, items []wire.PushItem) ([]wire.PushResult, error)
+	push      func(ctx context.Context, items []wire.PushItem) ([]produce.Result, error)
 	pop       func(ctx context.Context, req deliver.Request) ([]byte, error)
 	ack       func(req wire.AckRequest) []wire.AckResult
 	ackErr    error // fails the whole ack request
@@ -73,10 +74,10 @@ type fakes struct {
 
 func newFakes() *fakes {
 	return &fakes{
-		push: func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
-			var rs []wire.PushResult
+		push: func(_ context.Context, items []wire.PushItem) ([]produce.Result, error) {
+			var rs []produce.Result
 			for i, it := range items {
-				rs = append(rs, wire.PushResult{Index: i, TransactionID: it.TransactionID, QueueName: it.Queue, Status: wire.StatusQueued})
+				rs = append(rs, produce.Result{PushResult: wire.PushResult{Index: i, TransactionID: it.TransactionID, QueueName: it.Queue, Status: wire.StatusQueued}})
 			}
 			return rs, nil
 		},
@@ -125,7 +126,7 @@ type (
 	dbFake struct{ *fakes }
 )
 
-func (f pushFake) Push(ctx context.Context, _ uuid.UUID, _ string, items []wire.PushItem, _ ...produce.Delay) ([]wire.PushResult, error) {
+func (f pushFake) Push(ctx context.Context, _ uuid.UUID, _ string, items []wire.PushItem, _ ...produce.Delay) ([]produce.Result, error) {
 	return f.push(ctx, items)
 }
 func (f popFake) Begin(ctx context.Context, req deliver.Request) (*deliver.Result, *deliver.Parked, error) {
@@ -264,6 +265,7 @@ func (p *parts) register(api *httpapi.API, f *fakes) {
 	for _, routes := range []interface{ Register() }{
 		&p.adminRoutes, &p.browse, &p.kv, &p.reports, &p.timers, &transact.Routes{API: api, Transactions: txFake{f}},
 		&ephemeral.Routes{API: api}, &findings.Routes{API: api}, &sqs.Routes{API: api}, &streams.Routes{API: api}, &tenants.Routes{API: api}, &webhooks.Routes{API: api},
+		&waits.Routes{API: api},
 	} {
 		routes.Register()
 	}

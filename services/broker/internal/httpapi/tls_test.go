@@ -16,6 +16,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
+	"github.com/queenmq/queen/services/broker/internal/produce"
 )
 
 const waitingPop = "/api/v1/pop/queue/q?wait=true&timeout=60000"
@@ -105,7 +106,7 @@ func TestPushOverTLSOutlivesItsClient(t *testing.T) {
 	onBothProtocols(t, func(t *testing.T, s *secure, c *tlsClient) {
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
-		s.push = func(ctx context.Context, _ []wire.PushItem) ([]wire.PushResult, error) {
+		s.push = func(ctx context.Context, _ []wire.PushItem) ([]produce.Result, error) {
 			cancel()
 			select {
 			case <-ctx.Done():
@@ -145,7 +146,7 @@ func TestPushesThatWaitForMemoryDoNotBlockTheirConnection(t *testing.T) {
 	c := s.connect(2, s.ca.Trust(nil))
 	c.push(t)
 	release := make(chan struct{})
-	s.push = func(context.Context, []wire.PushItem) ([]wire.PushResult, error) {
+	s.push = func(context.Context, []wire.PushItem) ([]produce.Result, error) {
 		<-release
 		return nil, nil
 	}

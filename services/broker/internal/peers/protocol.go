@@ -79,6 +79,9 @@ type Pushed struct {
 	Queued   bool
 	Original *uuid.UUID // set for a duplicate
 	Unsure   bool       // it failed, but may be stored
+	// These say where it is stored. A peer of generation 7 leaves them out.
+	PartitionID uuid.UUID
+	Offset      int64
 }
 
 // Claim is one attempt of a queue-wide pop. It always takes a lease.

@@ -151,7 +151,7 @@ func (f *fakeStore) Find(_ context.Context, in produce.Key, _ time.Time, _ []*se
 	reader, err := segment.NewReader(0)
 	for _, s := range l.segments {
 		err = errors.Join(err, reader.Unpack(s.Blob, 0, int(s.End-s.Base+1), func(_ int, m segment.Frame) error {
-			outcomes[m.MessageID] = produce.WasStored
+			outcomes[m.MessageID] = produce.Found{Fate: produce.WasStored}
 			return nil
 		}))
 	}

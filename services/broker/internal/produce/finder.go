@@ -26,12 +26,18 @@ var ErrUndecided = fmt.Errorf("the message may have been stored and deleted sinc
 // NewFence returns a random fence. It avoids the small numbers that other advisory locks use.
 func NewFence() int64 { return math.MaxUint32 + rand.Int64N(math.MaxInt64-math.MaxUint32) }
 
-// Found is what became of a message.
-type Found uint8
+// Found is what became of a message, and where it is stored if the search has seen that.
+type Found struct {
+	Fate Fate
+	At   Position
+}
+
+// Fate says whether a message was stored.
+type Fate uint8
 
 // The outcomes.
 const (
-	NotStored Found = iota // it was never stored
+	NotStored Fate = iota // it was never stored
 	WasStored
 	Undecided // what would show it has been deleted or is damaged
 )
@@ -57,7 +63,7 @@ func (f Finder) Find(ctx context.Context, in dedup.Partition, began time.Time, m
 	s := search{Finder: f, recent: r, outcomes: map[uuid.UUID]Found{}, byHash: map[[segment.HashSize]byte][]*segment.Frame{}}
 	for _, m := range messages {
 		hash := segment.Hash(m.TransactionID)
-		s.outcomes[m.MessageID], s.byHash[hash] = NotStored, append(s.byHash[hash], m)
+		s.outcomes[m.MessageID], s.byHash[hash] = Found{}, append(s.byHash[hash], m)
 	}
 	if err := s.inSegments(ctx); err != nil {
 		return nil, err
@@ -66,7 +72,7 @@ func (f Finder) Find(ctx context.Context, in dedup.Partition, began time.Time, m
 		return nil, err
 	}
 	if !s.complete {
-		s.mark(Undecided, messages...)
+		s.mark(Found{Fate: Undecided}, messages...)
 	}
 	return s.outcomes, nil
 }
@@ -80,15 +86,18 @@ type search struct {
 	stored   int
 }
 
+// storedAt is the outcome of a message that has this offset.
+func (s *search) storedAt(offset int64) Found { return Found{WasStored, Position{s.partition, offset}} }
+
 func (s *search) done() bool { return s.stored == len(s.outcomes) }
 
 // mark sets the outcome of those of the messages that the search is for and has not found yet.
 func (s *search) mark(outcome Found, messages ...*segment.Frame) {
 	for _, m := range messages {
-		if was, wanted := s.outcomes[m.MessageID]; !wanted || was == WasStored {
+		if was, wanted := s.outcomes[m.MessageID]; !wanted || was.Fate == WasStored {
 			continue
 		}
-		if s.outcomes[m.MessageID] = outcome; outcome == WasStored {
+		if s.outcomes[m.MessageID] = outcome; outcome.Fate == WasStored {
 			s.stored++
 		}
 	}
@@ -119,12 +128,13 @@ func (s *search) inSidecar(ctx context.Context) error {
 		}
 		matches := map[int64]map[[segment.HashSize]byte]bool{} // by base offset
 		page.Rows(func(base, end int64, hashes []byte) {
-			for next = end + 1; len(hashes) > 0; hashes = hashes[segment.HashSize:] {
+			next = end + 1
+			for offset := base; len(hashes) > 0; offset, hashes = offset+1, hashes[segment.HashSize:] {
 				hash := [segment.HashSize]byte(hashes)
 				switch same := s.byHash[hash]; {
 				case same == nil:
 				case len(same) == 1 && same[0].TransactionID == same[0].MessageID.String(): // generated, so no other message has it
-					s.mark(WasStored, same[0])
+					s.mark(s.storedAt(offset), same[0])
 				case matches[base] == nil:
 					matches[base] = map[[segment.HashSize]byte]bool{hash: true}
 				default:
@@ -147,9 +157,9 @@ func (s *search) compare(ctx context.Context, base int64, hashes map[[segment.Ha
 	if _, read, err := s.read(ctx, base); read || err != nil {
 		return err
 	}
-	outcome := Undecided
+	outcome := Found{Fate: Undecided}
 	if s.deduplicated {
-		outcome = WasStored
+		outcome.Fate = WasStored
 	}
 	for hash := range hashes {
 		s.mark(outcome, s.byHash[hash]...)
@@ -164,8 +174,8 @@ func (s *search) read(ctx context.Context, offset int64) (next int64, ok bool, e
 	if !found {
 		return 0, false, err
 	}
-	damage := s.Reader.Unpack(seg.Blob, 0, int(seg.End-seg.Base+1), func(_ int, m segment.Frame) error {
-		s.mark(WasStored, &m)
+	damage := s.Reader.Unpack(seg.Blob, 0, int(seg.End-seg.Base+1), func(i int, m segment.Frame) error {
+		s.mark(s.storedAt(seg.Base+int64(i)), &m)
 		return nil
 	})
 	return seg.End + 1, damage == nil, nil

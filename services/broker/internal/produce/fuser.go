@@ -156,6 +156,12 @@ const (
 	Buffered
 )
 
+// Position is the place of a message in the log. It is unknown if PartitionID is zero.
+type Position struct {
+	PartitionID uuid.UUID
+	Offset      int64
+}
+
 // Message is one message and, once Push has returned, its result.
 type Message struct {
 	Frame   segment.Frame
@@ -164,6 +170,8 @@ type Message struct {
 	// read.
 	Original uuid.UUID
 	Err      error // set if the outcome is Failed
+	// At is where the message is stored or, for a duplicate, its original.
+	At Position
 	// Fence is the fence of an attempt that may have stored the message, or 0.
 	Fence int64
 

@@ -32,7 +32,7 @@ func (w *writer) apply(bundle []*pendingSegment, results []store.PushVerdict) (a
 		v := &results[i]
 		switch {
 		case v.Status == store.PushQueued:
-			w.stored(seg)
+			w.stored(seg, v)
 			over = append(over, seg)
 		case v.Status == store.PushBusy:
 			seg.submitted = false // the database skipped it
@@ -64,9 +64,9 @@ func (w *writer) remember(bundle []*pendingSegment, results []store.PushVerdict)
 }
 
 // stored marks the messages of a committed segment as queued and announces them.
-func (w *writer) stored(seg *pendingSegment) {
-	for _, m := range seg.messages {
-		m.Outcome = Queued
+func (w *writer) stored(seg *pendingSegment, v *store.PushVerdict) {
+	for i, m := range seg.messages {
+		m.Outcome, m.At = Queued, Position{v.PartitionID, v.BaseOffset + int64(i)}
 	}
 	w.announce(seg)
 	seg.messages = nil
@@ -81,7 +81,7 @@ func (w *writer) strip(seg *pendingSegment, v *store.PushVerdict) (left bool) {
 			continue
 		}
 		m := seg.messages[d.Index]
-		m.Outcome, m.Original = Duplicate, originals[n]
+		m.Outcome, m.Original, m.At = Duplicate, originals[n], Position{v.PartitionID, d.Offset}
 	}
 	before := len(seg.messages)
 	seg.messages = slices.DeleteFunc(seg.messages, func(m *Message) bool { return m.Outcome != Pending })
@@ -169,9 +169,10 @@ func (f *Fuser) Resolve(ctx context.Context, lost Attempt, in Key, messages []*M
 		return 0, err
 	}
 	for _, m := range messages {
-		switch m.Fence = 0; outcomes[m.Frame.MessageID] {
+		found := outcomes[m.Frame.MessageID]
+		switch m.Fence = 0; found.Fate {
 		case WasStored:
-			m.Outcome = Queued
+			m.Outcome, m.At = Queued, found.At
 			stored++
 		case Undecided:
 			m.Outcome, m.Err, m.Fence = Failed, ErrUndecided, lost.Fence

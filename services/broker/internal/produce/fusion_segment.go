@@ -321,9 +321,9 @@ func (m *Message) follow() {
 	}
 	switch l := m.follows; l.Outcome {
 	case Queued:
-		m.Outcome, m.Original = Duplicate, l.Frame.MessageID
+		m.Outcome, m.Original, m.At = Duplicate, l.Frame.MessageID, l.At
 	case Duplicate:
-		m.Outcome, m.Original = Duplicate, l.Original
+		m.Outcome, m.Original, m.At = Duplicate, l.Original, l.At
 	default:
 		m.Outcome, m.Err, m.Fence = l.Outcome, l.Err, l.Fence
 	}

@@ -22,7 +22,7 @@ type pushRequest struct {
 	sub     string
 	items   []wire.PushItem
 	delays  []Delay
-	results []wire.PushResult
+	results []Result
 	groups  []group // the items that are not delayed
 	broken  bool    // a database error failed at least one item
 	stored  bool    // at least one item is stored, by this request or an earlier one
@@ -45,7 +45,7 @@ const noGroup = -1
 func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem, delays []Delay) (*pushRequest, error) {
 	r := &pushRequest{
 		Service: s, tenant: tenant, sub: sub, items: items, delays: delays,
-		results: make([]wire.PushResult, len(items)),
+		results: make([]Result, len(items)),
 	}
 	if err := r.generateIDs(); err != nil {
 		return nil, err
@@ -198,8 +198,8 @@ func (r *pushRequest) collect(parts []Part) {
 	}
 }
 
-func (r *pushRequest) record(res *wire.PushResult, out *Message) {
-	switch out.Outcome {
+func (r *pushRequest) record(res *Result, out *Message) {
+	switch res.Position = out.At; out.Outcome {
 	case Queued:
 		res.Status, r.stored = wire.StatusQueued, true
 	case Buffered:

@@ -122,7 +122,8 @@ func (r *Router) apply(from *peers.Link, parts []Part, results []peers.Pushed) (
 	for i := range parts {
 		p, queued := &parts[i], 0
 		for n := range p.Messages {
-			switch m := &p.Messages[n]; {
+			m := &p.Messages[n]
+			switch m.At = (Position{results[n].PartitionID, results[n].Offset}); {
 			case results[n].Queued:
 				m.Outcome = Queued
 				queued++
@@ -189,7 +190,7 @@ func (r Receiver) Push(ctx context.Context, from peers.Origin, call *peers.Push)
 	for i := range parts {
 		for n := range parts[i].Messages {
 			m := &parts[i].Messages[n]
-			result := peers.Pushed{Queued: m.Outcome == Queued, Unsure: m.Outcome == Failed && m.Unsure()}
+			result := peers.Pushed{Queued: m.Outcome == Queued, Unsure: m.Outcome == Failed && m.Unsure(), PartitionID: m.At.PartitionID, Offset: m.At.Offset}
 			if m.Outcome == Duplicate {
 				result.Original = &m.Original
 			}

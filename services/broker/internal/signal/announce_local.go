@@ -20,6 +20,14 @@ type Local struct {
 	Caches []QueueCache
 	// Switches hold the operator's switches, such as maintenance mode.
 	Switches []Switches
+	// Progress is told that a cursor of a group may have moved or stopped. The partition is zero if it is unknown. It must not block.
+	Progress func(tenant, partition uuid.UUID, group string)
+}
+
+func (l *Local) progress(tenant, partition uuid.UUID, group string) {
+	if l.Progress != nil {
+		l.Progress(tenant, partition, group)
+	}
 }
 
 // HotList tracks the partitions that may have messages. It wakes the waiting pops of the partitions
@@ -71,6 +79,7 @@ func (l *Local) Pushed(tenant uuid.UUID, queue, partition string, count int, cla
 // Released wakes the pops that a lease was blocking. The hot list cannot do this alone, because
 // it does not track partitions that are only popped by name.
 func (l *Local) Released(r Release) {
+	l.progress(r.Tenant, r.PartitionID, r.Group)
 	r.Queue, r.Partition = l.names(r.Tenant, r.PartitionID, r.Queue, r.Partition)
 	if l.HotList != nil {
 		l.promote(r)
@@ -111,6 +120,7 @@ func (l *Local) names(tenant, id uuid.UUID, queue, partition string) (string, st
 
 // CursorMoved marks a partition for a group whose cursor moved back, and wakes its pops.
 func (l *Local) CursorMoved(tenant uuid.UUID, queue, partition, group string) {
+	l.progress(tenant, uuid.Nil, group)
 	if l.HotList != nil {
 		l.HotList.MarkGroup(tenant, queue, partition, group)
 	}

@@ -98,6 +98,7 @@ func (a *Announcer) CursorsMoved(ctx context.Context, tenant uuid.UUID, queue, g
 	if a.Peers != nil {
 		a.Peers.CursorMoved(tenant, queue, "", group)
 	}
+	a.progress(tenant, uuid.Nil, group)
 	if a.HotList != nil {
 		err = a.HotList.Repair(ctx, tenant, queue, group)
 	}
@@ -170,6 +171,7 @@ func (a *Announcer) Held(tenant, partitionID uuid.UUID, group, queue, partition 
 
 // Held handles a hold that began in this process or at a peer. It wakes no pop before the hold ends.
 func (l *Local) Held(h Hold) {
+	l.progress(h.Tenant, h.PartitionID, h.Group)
 	queue, partition := l.names(h.Tenant, h.PartitionID, h.Queue, h.Partition)
 	if queue == "" || partition == "" {
 		return

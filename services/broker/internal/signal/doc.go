@@ -60,5 +60,6 @@
 //	queues       pops of a whole queue, if there is no hot list
 //	leases       whether queen.ack has ended a lease, when a pop asks (package hotlist)
 //	fetches      positions of waiting fetches (package deliver)
+//	waits        whether groups have passed some messages (package waits)
 //	SQS          queues with waiting receives (package sqs)
 package signal

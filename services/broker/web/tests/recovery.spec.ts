@@ -102,3 +102,16 @@ test("sets, shows and removes the rate limits of a group", async ({ page }) => {
   await save("The group has no rate limits.");
   await expect(main).not.toContainText("More consumers cannot exceed that.");
 });
+
+test("waits for a group, and says why it does not get through", async ({ page }) => {
+  const queue = await waiting(["ada"]);
+  await api.post(`/api/v1/consumer-groups/billing/queues/${queue}/pause`, {});
+  await page.goto(address("group", { queue, group: "billing" }));
+  await page.getByRole("main").getByRole("button", { name: "Wait" }).click();
+  const confirm = page.getByRole("dialog").getByRole("button", { name: "Wait" });
+  await confirm.click();
+  await expect(page.getByRole("dialog")).toContainText("The group is paused");
+  await api.post(`/api/v1/consumer-groups/billing/queues/${queue}/seek`, { toEnd: true });
+  await confirm.click();
+  await expect(page.getByRole("dialog")).toContainText("Some were skipped");
+});

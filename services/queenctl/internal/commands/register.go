@@ -7,7 +7,7 @@ func register(root *cobra.Command, a *app) {
 	addCommands(root, groupMessages, newPush(a), newImport(a))
 	addCommands(root, groupMessages, newPeek(a), newPop(a), newTail(a), newAck(a), newLease(a), newExport(a), newEphemeral(a))
 	addCommands(root, groupAdmin, newQueue(a), newDefaults(a), newPartition(a), newGroup(a), newWebhook(a), newMessages(a), newDLQ(a),
-		newLag(a), newReplay(a), newStuck(a), newPause(a), newResume(a), newSkip(a), newLimits(a), newPurge(a))
+		newLag(a), newReplay(a), newStuck(a), newPause(a), newResume(a), newSkip(a), newLimits(a), newWait(a), newPurge(a))
 	addCommands(root, groupState, newKV(a), newTimer(a), newSchedule(a), newTx(a))
 	addCommands(root, groupOperate, newDoctor(a), newTop(a), newTenant(a), newApply(a), newBench(a))
 	addCommands(root, groupAdmin, newLabelCommand(a, "namespace"), newLabelCommand(a, "task"))

@@ -234,8 +234,8 @@ func (d *drain) dropStored(ctx context.Context, writes []*partitionWrite) (unkno
 		if err != nil {
 			return false, err
 		}
-		b.found = b.drop(func(i int) bool { return outcomes[b.frames[i].MessageID] == produce.WasStored })
-		unknown = unknown || slices.Contains(slices.Collect(maps.Values(outcomes)), produce.Undecided)
+		b.found = b.drop(func(i int) bool { return outcomes[b.frames[i].MessageID].Fate == produce.WasStored })
+		unknown = unknown || slices.Contains(slices.Collect(maps.Values(outcomes)), produce.Found{Fate: produce.Undecided})
 	}
 	return unknown, nil
 }

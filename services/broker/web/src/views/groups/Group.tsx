@@ -17,6 +17,7 @@ import { describeLimits, SetLimits } from "./Limits";
 import { ResumeGroup } from "./ResumeGroup";
 import { SeekAction } from "./SeekAction";
 import { states, type GroupSummary } from "./state";
+import { WaitAction } from "./WaitAction";
 
 export function Group() {
   const { group, queue } = useRoute().params;
@@ -88,6 +89,7 @@ function GroupInQueue({ group, queue }: { group: string; queue: string }) {
               failing={summary.partitionsHalted + summary.partitionsWaiting}
             />
             {!summary.paused && <PauseGroup group={group} queue={queue} />}
+            {!summary.sqs && summary.pending > 0 && <WaitAction group={group} queue={queue} />}
             {!summary.sqs && <SetLimits group={group} queue={queue} />}
             {summary.partitions > 0 && <SeekAction group={group} queue={queue} />}
             <DeleteGroup group={group} queue={queue} />

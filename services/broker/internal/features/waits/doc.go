@@ -1,0 +1,9 @@
+// Package waits serves the requests that wait until a consumer group has passed a message, a partition or a queue.
+//
+// One statement begins a wait. It fixes the offsets that the wait is for, and returns the ranges that the group has not
+// passed yet. The wait then holds no slot or connection, only those ranges, and counts as a parked pop.
+//
+// The waits of a broker share their checks. A wait is checked after an ack or a change to its group is announced. Nothing
+// announces queen.ack, autoAck or an ack within a batch, and a hint can be lost, so every wait is also checked
+// at an interval that grows with its age (invariant lost-hints). A check takes a limited number of ranges from each wait, in turns.
+package waits

@@ -1,0 +1,153 @@
+package waits
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/telemetry"
+	"github.com/queenmq/queen/services/broker/internal/core"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/sqlcall"
+)
+
+// The states with which a wait ends.
+const (
+	completed = "completed"
+	skipped   = "skipped"
+	paused    = "paused"
+	halted    = "halted"
+	timedOut  = "timeout"
+)
+
+const (
+	// maxRanges limits the partitions that one wait has pending, and rangesPerPop is how many of them count as one parked pop.
+	maxRanges    = 1_000_000
+	rangesPerPop = 200
+	// baseWeight is what the goroutine of a wait costs, as a number of parked pops.
+	baseWeight = 4
+)
+
+var (
+	errNoQueue     = &entry.Error{Kind: entry.KindNotFound, Text: "Queue not found"}
+	errNoPartition = &entry.Error{Kind: entry.KindNotFound, Text: "Partition not found"}
+	errTooMany     = entry.Invalid("the group has messages in more than 1000000 partitions; wait for single partitions, or watch the depth of the queue")
+)
+
+// Request says what to wait for. Without a partition or its id, that is all that the queue holds.
+type Request struct {
+	Queue, Group, Partition string
+	PartitionID             *uuid.UUID
+	Offset                  *int64 // nil for all that the partition holds
+	Timeout                 time.Duration
+}
+
+// Service is safe for concurrent use.
+type Service struct {
+	*core.Core
+	registry registry
+	waiting  atomic.Int64
+	ended    map[string]*telemetry.Counter // by state
+}
+
+// New builds a Service.
+func New(c *core.Core) *Service {
+	s := &Service{Core: c, registry: newRegistry(), ended: map[string]*telemetry.Counter{}}
+	meter := c.Meter("waits")
+	meters.Gauge(meter, "queen.waits.waiting", "", "Requests that wait at this broker until a group has passed some messages.", s.waiting.Load)
+	ended := meters.NewAtomic(meter, "queen.waits.ended", "Such waits by the state with which they ended.")
+	for _, state := range []string{completed, skipped, paused, halted, timedOut} {
+		s.ended[state] = ended.With("state", state)
+	}
+	return s
+}
+
+// Wait returns the state with which the wait has ended. A broker that stops ends it as a timeout.
+func (s *Service) Wait(ctx context.Context, call *entry.Call, req Request) (state string, err error) {
+	if err := cmp.Or(call.Enter(entry.Wait), entry.CheckNames(req.Queue, req.Partition, req.Group)); err != nil {
+		return "", err
+	}
+	if req.Group == store.SQSGroup {
+		return "", entry.Invalid("consumerGroup: " + store.SQSGroup + " completes messages in any order, so nothing can wait for it")
+	}
+	deadline := time.Now().Add(req.Timeout)
+	w, err := s.begin(ctx, call.Tenant, req)
+	if err != nil {
+		return "", err
+	}
+	if state = w.result(); state == "" {
+		if state, err = s.await(ctx, w, deadline); err != nil {
+			return "", err
+		}
+	}
+	s.ended[state].Add(1)
+	return state, nil
+}
+
+func (s *Service) begin(ctx context.Context, tenant uuid.UUID, req Request) (*wait, error) {
+	release, err := s.Admission.Acquire(ctx, limits.ClassPop)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	w := &wait{tenant: tenant, group: req.Group, began: time.Now(), done: make(chan struct{})}
+	var pids []uuid.UUID
+	var froms, tos []int64
+	err = dbcall.RetryRead(ctx, time.Now().Add(checkTimeout), func(ctx context.Context) error {
+		return sqlcall.For(s.DB.DB, tenant).Row(ctx, "begin a wait", `SELECT * FROM queen.log_wait_begin_v1($1, $2, $3, NULLIF($4, ''), $5, $6, $7)`,
+			[]any{tenant, req.Queue, req.Group, req.Partition, req.PartitionID, req.Offset, maxRanges + 1}, &w.state, &pids, &froms, &tos)
+	})
+	switch {
+	case err != nil:
+		return nil, dbcall.Failed("wait", err)
+	case w.state == "no queue":
+		return nil, errNoQueue
+	case w.state == "no partition":
+		return nil, errNoPartition
+	case len(pids) > maxRanges:
+		return nil, errTooMany
+	}
+	w.ranges = slices.Grow(w.ranges, len(pids))
+	for i := range pids {
+		w.ranges = append(w.ranges, offsets{pids[i], froms[i], tos[i]})
+	}
+	return w, nil
+}
+
+func (s *Service) await(ctx context.Context, w *wait, deadline time.Time) (string, error) {
+	if time.Until(deadline) <= 0 {
+		return timedOut, nil
+	}
+	weight := baseWeight + len(w.ranges)/rangesPerPop
+	if !s.Pops.CountAsParked(weight) {
+		return "", limits.ErrOverloaded
+	}
+	defer s.Pops.UncountAsParked(weight)
+	s.waiting.Add(1)
+	defer s.waiting.Add(-1)
+	s.Forwarder.NeedHints()
+	s.registry.add(w)
+	active, stop := s.Suspensions.WhileActive(ctx, w.tenant)
+	defer stop()
+	timer := time.NewTimer(time.Until(deadline))
+	defer timer.Stop()
+	select {
+	case <-w.done:
+	case <-timer.C:
+	case <-s.Hub.Done():
+	case <-active.Done():
+	}
+	state := s.registry.remove(w)
+	if err := cmp.Or(ctx.Err(), context.Cause(active)); state == "" && err != nil {
+		return "", err
+	}
+	return cmp.Or(state, timedOut), nil
+}

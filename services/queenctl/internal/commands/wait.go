@@ -1,0 +1,65 @@
+package commands
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
+)
+
+func newWait(a *app) *cobra.Command {
+	var scope client.Scope
+	var length time.Duration
+	cmd := &cobra.Command{
+		Use:   "wait QUEUE",
+		Short: "Wait until a group has passed what a queue holds now",
+		Long: `Wait until a group has passed all that a queue or a partition holds now, or one message.
+Later pushes do not prolong the wait.
+
+The exit code is 0 if the group has completed everything. It is 1 if the group has skipped
+a message, as for a dead letter, or if it is halted or paused, and 2 if the time is up.`,
+		Example: `  queenctl wait orders --cg billing --for 10m --allow-skipped
+  queenctl wait orders --cg billing --partition customer-7 --offset 41`,
+		Args:              nameArgs(1, 1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+	}
+	f := cmd.Flags()
+	addGroupFlag(cmd, &scope.Group)
+	addNameFlag(cmd, &scope.Partition, "partition", "wait only for this partition")
+	offset := f.Int64("offset", 0, "wait only for this message of the partition")
+	timeflag.DurationVar(f, &length, "for", client.DefaultWaitTimeout, "give up after this long, an hour at most")
+	allowSkipped := f.Bool("allow-skipped", false, "succeed even if the group has skipped messages")
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		scope.Queue = args[0]
+		options := client.WaitOptions{Partition: scope.Partition, Timeout: max(length, 1)} // the SDK takes 0 for its default
+		if f.Changed("offset") {
+			options.Offset = offset
+		}
+		state, err := a.client.Wait(cmd.Context(), scope.Queue, scope.Group, options)
+		if err != nil {
+			return a.explainNotFound(cmd.Context(), scope, err)
+		}
+		result, _ := json.Marshal(map[string]any{"state": state}) // a string always encodes
+		if err := a.out.Result(json.RawMessage(result), "%s", state); err != nil {
+			return err
+		}
+		switch what := describeScope(scope); {
+		case state == client.WaitCompleted, state == client.WaitSkipped && *allowSkipped:
+			return nil
+		case state == client.WaitSkipped:
+			return usagef("%s has passed the messages, but has not completed all; see 'queenctl dlq list', or add --allow-skipped", what)
+		case state == client.WaitTimeout:
+			if err := a.checkGroup(cmd.Context(), scope); err != nil { // it may be misspelled
+				return err
+			}
+			return withExit(exitServer, fmt.Errorf("%s has not passed the messages yet", what))
+		default:
+			return usagef("%s is %s; see 'queenctl stuck'", what, state)
+		}
+	}
+	return cmd
+}

@@ -1,0 +1,188 @@
+package e2e_test
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+// stateOf returns the present state of a wait with the given members.
+func (o operator) stateOf(members string) string {
+	o.t.Helper()
+	return o.do("", "wait", `{"timeout":0,`+members+`}`)["state"].(string)
+}
+
+func (o operator) stateAt(offset int) string {
+	o.t.Helper()
+	return o.stateOf(fmt.Sprintf(`"partition":"p","offset":%d`, offset))
+}
+
+// beginWait returns once a wait is waiting at b. The result returns its state.
+func (o operator) beginWait(b *harness.Broker, members string) (state func() string) {
+	o.t.Helper()
+	before, ended := b.Metric(o.t, "queen_waits_waiting"), make(chan harness.Response, 1)
+	go func() {
+		res, err := b.Call(o.t.Context(), http.MethodPost, o.path("", "wait"), []byte(`{"timeout":30000,`+members+`}`))
+		assert.NoError(o.t, err)
+		ended <- res
+	}()
+	harness.Eventually(o.t, 20*time.Second, "the wait", func() bool { return b.Metric(o.t, "queen_waits_waiting") > before })
+	return func() string { return (<-ended).Object(o.t)["state"].(string) }
+}
+
+const wholeQueue = `"partition":null`
+
+func TestAPushSaysWhereItsMessagesAre(t *testing.T) {
+	t.Parallel()
+	b := harness.StartSetup(t, harness.Setup{Brokers: 2})
+	const body = `{"items":[{"queue":"q","partition":"p","transactionId":"%[1]d","payload":1},{"queue":"q","partition":"p","transactionId":"%[1]d","payload":1},
+		{"queue":"q","partition":"p","transactionId":"0","payload":1},{"queue":"q","partition":"p","payload":1},{"queue":"q","partition":"p","payload":1,"delayMs":600000}]}`
+	for i := range 4 {
+		results := b.Each[i%2].Post(t, "/api/v1/push", fmt.Sprintf(body, i)).Objects(t)
+		for n, offset := range []int{2 * i, 2 * i, 0, 2*i + 1} {
+			require.Subset(t, results[n], object{"offset": float64(offset), "partitionId": b.DB.PartitionID(t, "q", "p")}, n)
+		}
+		require.NotContains(t, results[4], "offset")
+	}
+}
+
+func TestAWaitEndsWithWhatTheGroupDoes(t *testing.T) {
+	t.Parallel()
+	b := harness.StartSetup(t, harness.Setup{Brokers: 2})
+	ack := func(status string) func(operator) {
+		return func(o operator) { o.b.AckOK(o.t, o.group, o.next().Ack(status)) }
+	}
+	for i, c := range []struct {
+		state string
+		act   func(operator)
+	}{
+		{"completed", ack("completed")},
+		{"completed", func(o operator) { require.Len(t, o.b.Pop(t, o.queue, o.query("autoAck=true")).Messages, 1) }},
+		{"skipped", ack("dlq")},
+		{"halted", ack("failed")},
+		{"paused", func(o operator) { o.do("", "pause", "") }},
+		{"paused", func(o operator) { o.do("p", "pause", "") }},
+		{"skipped", func(o operator) { o.do("", "seek", `{"toEnd":true}`) }},
+		{"skipped", func(o operator) { postOK(t, o.b, "/api/v1/resources/queues/"+o.queue+"/purge", "{}") }},
+		{"skipped", func(o operator) { o.b.DeleteQueue(t, o.queue) }},
+	} {
+		o := operator{t, b.Each[0], fmt.Sprint("q", i), "g"}
+		o.b.Configure(t, o.queue, `{"retryLimit":0,"onExhausted":"halt"}`)
+		o.b.PushEach(t, o.queue, "p", 1)
+		var waits []func() string
+		for _, members := range []string{`"partition":"p","offset":0`, `"partitionId":"` + b.DB.PartitionID(t, o.queue, "p") + `"`, wholeQueue} {
+			waits = append(waits, o.beginWait(b.Each[1], members))
+		}
+		c.act(o)
+		for _, state := range waits {
+			require.Equal(t, c.state, state(), i)
+		}
+	}
+}
+
+func TestAWaitForAQueueIsForWhatItHeldAtTheStart(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t)
+	o := operator{t, b, "q", "g"}
+	o.fillShare("old", 2500)
+	state := o.beginWait(b, wholeQueue)
+	o.do("new", "pause", "")
+	b.PushEach(t, o.queue, "new", 1)
+	for popped := 0; popped < 2500; {
+		require.EqualValues(t, 1, b.Metric(t, "queen_waits_waiting"))
+		got := b.Pop(t, o.queue, o.query("batch=1000&partitions=1000&wait=true"))
+		b.AckOK(t, o.group, got.Acks("completed")...)
+		popped += len(got.Messages)
+	}
+	require.Equal(t, "completed", state())
+	require.Equal(t, "paused", o.stateOf(wholeQueue))
+}
+
+func TestAWaitTellsCompletedMessagesFromThoseThatWerePassed(t *testing.T) {
+	t.Parallel()
+	completeNext := func(o operator, more string) {
+		o.b.AckOK(o.t, o.group, o.b.PopPartition(o.t, o.queue, "p", o.query("batch=1"+more)).Acks("completed")...)
+	}
+	// expire stands for retention, which deletes the first segments of a partition.
+	expire := func(o operator, below int) {
+		id := o.b.DB.PartitionID(o.t, o.queue, "p")
+		o.b.DB.Exec(o.t, `DELETE FROM queen.log_segments WHERE partition_id = $1 AND base_offset < $2`, id, below)
+		o.b.DB.Exec(o.t, `UPDATE queen.log_partitions SET log_start = $2 WHERE id = $1`, id, below)
+	}
+	for name, c := range map[string]struct {
+		act  func(operator)
+		want [4]string
+	}{
+		"no cursor": {func(operator) {}, [...]string{"timeout", "timeout", "timeout", "timeout"}},
+		"a late start": {func(o operator) {
+			expire(o, 1)
+			o.b.Pop(o.t, o.queue, "subscriptionMode=new&consumerGroup="+o.group).RequireEmpty(o.t)
+		}, [...]string{"skipped", "skipped", "skipped", "skipped"}},
+		"retention before the first pop": {func(o operator) { expire(o, 2); completeNext(o, "") }, [...]string{"skipped", "skipped", "completed", "timeout"}},
+		"retention ahead of the cursor":  {func(o operator) { completeNext(o, ""); expire(o, 2) }, [...]string{"completed", "skipped", "timeout", "timeout"}},
+		"retention that was passed": {func(o operator) {
+			completeNext(o, "")
+			expire(o, 2)
+			completeNext(o, "")
+			expire(o, 4)
+			o.b.PopPartition(o.t, o.queue, "p", o.query("")).RequireEmpty(o.t)
+		}, [...]string{"completed", "skipped", "skipped", "skipped"}},
+		"a deleted message under a lease": {func(o operator) { o.next(); expire(o, 2) }, [...]string{"timeout", "skipped", "timeout", "timeout"}},
+		"conflation":                      {func(o operator) { completeNext(o, "&conflation=true") }, [...]string{"skipped", "skipped", "skipped", "completed"}},
+		"a purge": {func(o operator) {
+			completeNext(o, "")
+			postOK(o.t, o.b, "/api/v1/resources/queues/"+o.queue+"/purge", "{}")
+		}, [...]string{"completed", "skipped", "skipped", "skipped"}},
+		"a seek back": {func(o operator) {
+			o.do("", "seek", `{"toEnd":true}`)
+			o.do("p", "seek", `{"offset":1}`)
+			completeNext(o, "")
+		}, [...]string{"skipped", "completed", "timeout", "timeout"}},
+		"a pause with an end": {func(o operator) { o.do("", "pause", `{"until":"2999-01-01T00:00:00Z"}`) }, [...]string{"timeout", "timeout", "timeout", "timeout"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := newOperator(t, `{}`)
+			o.b.PushEach(t, o.queue, "p", 4)
+			c.act(o)
+			require.Equal(t, c.want, [...]string{o.stateAt(0), o.stateAt(1), o.stateAt(2), o.stateAt(3)})
+			require.Equal(t, "timeout", o.stateAt(4))
+		})
+	}
+}
+
+func TestBadWaitsAreRejected(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, `{}`)
+	require.Equal(t, "completed", o.do("", "wait", "")["state"], "the queue holds nothing")
+	require.Equal(t, "completed", o.do("", "wait", `{"timeout":3600000}`)["state"])
+	o.b.PushEach(t, o.queue, "p", 1)
+	for body, text := range map[string]string{
+		`{"offset":0}`: "partition", `{"partition":""}`: "leave it out", `{"partition":"p","offset":-1}`: "offset", `{"partitionId":"p"}`: "UUID",
+		`{"timeout":3600001}`: "3600000", `{"timeout":-1}`: "timeout", `{"timeoutMs":1}`: "timeout", `{"partitions":["p"]}`: "partition",
+	} {
+		require.Contains(t, o.want(http.StatusBadRequest, "", "wait", body)["error"], text, body)
+	}
+	o.want(http.StatusNotFound, "", "wait", `{"partition":"other"}`)
+	o.want(http.StatusNotFound, "", "wait", `{"partition":"other","partitionId":"`+o.b.DB.PartitionID(t, o.queue, "p")+`"}`)
+	require.Equal(t, "skipped", o.stateOf(`"partition":"p","offset":0,"partitionId":"00000000-0000-4000-8000-000000000000"`), "an earlier partition of that name")
+	operator{t, o.b, o.queue + "-missing", "g"}.want(http.StatusNotFound, "", "wait", "")
+	operator{t, o.b, o.queue, "__sqs__"}.want(http.StatusBadRequest, "", "wait", "")
+}
+
+func TestWaitsCountAsParkedPops(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t, "QUEEN_MAX_PARKED_POPS=8")
+	o := operator{t, b, "q", "g"}
+	b.PushEach(t, o.queue, "p", 1)
+	first, second := o.beginWait(b, wholeQueue), o.beginWait(b, wholeQueue)
+	o.want(http.StatusTooManyRequests, "", "wait", "")
+	o.do("", "seek", `{"toEnd":true}`)
+	require.Equal(t, "skipped skipped", first()+" "+second())
+}

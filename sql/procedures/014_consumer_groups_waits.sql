@@ -1,0 +1,104 @@
+-- Whether a group has passed some messages, for the requests that wait for that (invariant completed-is-certain).
+--
+-- Locks: only those of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Returns where a group stands with the offsets p_from to p_to of a partition: completed, skipped, halted, paused, or NULL
+-- if it is on its way. p_start is the time from which the group is subscribed, or NULL. The function is inlined.
+CREATE OR REPLACE FUNCTION queen.log_wait_state_v1(
+    p queen.log_partitions, p_has_pauses BOOLEAN, p_group TEXT, p_start TIMESTAMPTZ, p_from BIGINT, p_to BIGINT)
+RETURNS TABLE (r_state TEXT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE
+        WHEN p_from > p_to THEN 'completed'
+        -- A lease can still complete messages that retention has deleted, and a pause does not end it.
+        WHEN c.committed < p_to AND c.batch_end >= p_to AND c.lease_expires_at >= statement_timestamp() THEN NULL
+        WHEN queen.log_passed_v1(p.id, p.replay_end, p_group, GREATEST(n.committed, p.log_start - 1)) >= p_to THEN
+            CASE WHEN c.partition_id IS NULL OR c.committed < LEAST(p_to, p.log_start - 1) OR c.gaps && int8range(p_from, p_to, '[]')
+                      OR p_from = p_to AND (c.committed < p_to OR p.replay_end >= p_to AND queen.log_only_group_v1(p.id, p_to) <> p_group)
+                      OR c.skipped IS NOT NULL AND EXISTS (
+                          SELECT FROM jsonb_array_elements(c.skipped) AS e WHERE (e -> 0)::BIGINT <= p_to AND (e -> 1)::BIGINT >= p_from)
+                 THEN 'skipped' ELSE 'completed' END
+        WHEN c.halted_offset IS NOT NULL THEN 'halted'
+        WHEN p_has_pauses AND queen.log_paused_until_v1(p.queue_id, p_group, p.name) = 'infinity' THEN 'paused' END
+    FROM (SELECT) AS one
+    LEFT JOIN LATERAL (SELECT x.* FROM queen.log_consumers AS x WHERE x.partition_id = p.id AND x.consumer_group = p_group OFFSET 0) AS c ON TRUE
+    CROSS JOIN LATERAL (
+        SELECT COALESCE(c.committed, CASE WHEN p_start IS NOT NULL THEN (SELECT s.r_next - 1 FROM queen.log_next_at_v1(p, p_start) AS s) END, -1)
+        OFFSET 0) AS n (committed)
+$$;
+
+-- Begins a wait for one offset, for what a partition holds or, without p_partition and p_pid, for what the queue holds.
+-- r_state is the state that decides among the partitions that have one, or 'no queue' or 'no partition'. The arrays
+-- describe the others, at most p_limit of them. A partition whose id is gone was removed with its messages.
+CREATE OR REPLACE FUNCTION queen.log_wait_begin_v1(
+    p_tenant UUID, p_queue TEXT, p_group TEXT, p_partition TEXT, p_pid UUID, p_offset BIGINT, p_limit INTEGER,
+    OUT r_state TEXT, OUT r_pids UUID[], OUT r_froms BIGINT[], OUT r_tos BIGINT[])
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+DECLARE
+    q       queen.queues;
+    v_start TIMESTAMPTZ;
+    v_pid   UUID;
+BEGIN
+    SELECT * INTO q FROM queen.queues AS x WHERE x.tenant_id = p_tenant AND x.name = p_queue;
+    IF NOT FOUND THEN
+        r_state := 'no queue';
+        RETURN;
+    END IF;
+    IF p_pid IS NOT NULL THEN
+        SELECT p.id, CASE WHEN p.name <> p_partition THEN 'no partition' END INTO v_pid, r_state
+        FROM queen.log_partitions AS p WHERE p.id = p_pid AND p.queue_id = q.id;
+        r_state := CASE WHEN FOUND THEN r_state ELSE 'skipped' END;
+    ELSIF p_partition IS NOT NULL THEN
+        SELECT p.id INTO v_pid FROM queen.log_partition_named_v1(q.id, p_partition) AS p;
+        r_state := CASE WHEN NOT FOUND THEN 'no partition' END;
+    END IF;
+    IF r_state IS NOT NULL THEN
+        RETURN;
+    END IF;
+    v_start := (SELECT s.r_at FROM queen.log_subscription_record_v1(q.id, p_group) AS s);
+    SELECT (ARRAY['completed', 'skipped', 'paused', 'halted'])[
+               COALESCE(max(array_position(ARRAY['completed', 'skipped', 'paused', 'halted'], s.r_state)), 1)],
+           (array_agg(p.id) FILTER (WHERE s.r_state IS NULL))[:p_limit],
+           (array_agg(t.first) FILTER (WHERE s.r_state IS NULL))[:p_limit], (array_agg(t.last) FILTER (WHERE s.r_state IS NULL))[:p_limit]
+    INTO r_state, r_pids, r_froms, r_tos
+    FROM queen.log_partitions AS p
+    CROSS JOIN LATERAL (SELECT COALESCE(p_offset, p.log_start), COALESCE(p_offset, p.last_offset)) AS t (first, last)
+    CROSS JOIN LATERAL (SELECT x.r_state FROM queen.log_wait_state_v1(p, q.has_pauses, p_group, v_start, t.first, t.last) AS x OFFSET 0) AS s
+    WHERE p.queue_id = q.id AND (v_pid IS NULL OR p.id = v_pid) AND t.first <= t.last;
+END
+$$;
+
+-- Returns the states of ranges that log_wait_begin_v1 has returned, with their positions from 0. It leaves out those
+-- without one. The messages of a partition or a queue that was deleted are skipped.
+CREATE OR REPLACE FUNCTION queen.log_wait_states_v1(p_tenants UUID[], p_groups TEXT[], p_pids UUID[], p_froms BIGINT[], p_tos BIGINT[])
+RETURNS TABLE (r_at INTEGER, r_state TEXT)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    RETURN QUERY
+    SELECT x.at, x.state
+    FROM (
+        SELECT (u.ord - 1)::int AS at, CASE WHEN k.found THEN k.state ELSE 'skipped' END AS state
+        FROM unnest(p_tenants, p_groups, p_pids, p_froms, p_tos) WITH ORDINALITY AS u (tenant, grp, pid, first, last, ord)
+        LEFT JOIN LATERAL (
+            SELECT TRUE AS found, s.r_state AS state
+            FROM queen.log_partitions AS p
+            CROSS JOIN LATERAL (SELECT y.has_pauses FROM queen.queues AS y WHERE y.id = p.queue_id AND y.tenant_id = u.tenant OFFSET 0) AS q
+            CROSS JOIN LATERAL (
+                SELECT CASE WHEN NOT EXISTS (SELECT FROM queen.log_consumer_of_v1(p.id, u.grp))
+                            THEN (SELECT r.r_at FROM queen.log_subscription_record_v1(p.queue_id, u.grp) AS r) END OFFSET 0) AS b (start)
+            CROSS JOIN LATERAL queen.log_wait_state_v1(p, q.has_pauses, u.grp, b.start, u.first, u.last) AS s
+            WHERE p.id = u.pid
+            OFFSET 0) AS k ON TRUE
+        OFFSET 0) AS x
+    WHERE x.state IS NOT NULL;
+END
+$$;
