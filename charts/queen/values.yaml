@@ -581,6 +581,8 @@ auth:
     role: ""
     # -- Claim that holds a list of roles
     roles: ""
+    # -- Claim that limits a token to some queues. Set it only when all brokers know it
+    queues: ""
   roles:
     # -- Name of the role that may do everything, or a list of names
     admin: ""

@@ -1,7 +1,7 @@
 -- The roles that may call queen.send and queen.ack, and how a copy of the database finds them again.
--- 003_application_grants.sql adds and removes them.
+-- 033_application_grant.sql adds them, and 003_application_grants.sql removes them.
 --
--- Locks: the upgrade from generation 6 takes ACCESS EXCLUSIVE on application_roles, so it waits for open
+-- Locks: the upgrade from generation 6 or 7 takes ACCESS EXCLUSIVE on application_roles, so it waits for open
 -- transactions that have called queen.send.
 -- Re-applying is safe: the table changes only if it has the old form.
 
@@ -25,6 +25,10 @@ BEGIN
         ALTER TABLE queen.application_roles
             DROP CONSTRAINT IF EXISTS application_roles_pkey, ALTER role TYPE OID,
             ADD role_name TEXT, ADD origin TEXT NOT NULL DEFAULT '', ADD PRIMARY KEY (role, origin);
+    END IF;
+    -- queues holds names, and prefixes that end in *. It is NULL for all queues.
+    IF NOT EXISTS (SELECT 1 FROM pg_catalog.pg_attribute WHERE attrelid = 'queen.application_roles'::regclass AND attname = 'queues') THEN
+        ALTER TABLE queen.application_roles ADD queues TEXT[];
     END IF;
 END
 $$;
@@ -100,15 +104,16 @@ LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-    v_grant RECORD;
+    v_grant  RECORD;
+    v_queues TEXT[];
 BEGIN
     -- Concurrent GRANTs on one function would fail with "tuple concurrently updated".
     LOCK TABLE queen.application_roles IN SHARE ROW EXCLUSIVE MODE;
     FOR v_grant IN SELECT * FROM queen.application_outdated_v1() AS o ORDER BY o.r_copied LOOP
-        DELETE FROM queen.application_roles AS a WHERE a.role = v_grant.r_stored AND a.origin = v_grant.r_origin;
+        DELETE FROM queen.application_roles AS a WHERE a.role = v_grant.r_stored AND a.origin = v_grant.r_origin RETURNING a.queues INTO v_queues;
         CONTINUE WHEN v_grant.r_role IS NULL;
-        INSERT INTO queen.application_roles (role, tenant_id, role_name, origin)
-        VALUES (v_grant.r_role, v_grant.r_tenant, pg_get_userbyid(v_grant.r_role), queen.application_origin_v1())
+        INSERT INTO queen.application_roles (role, tenant_id, role_name, origin, queues)
+        VALUES (v_grant.r_role, v_grant.r_tenant, pg_get_userbyid(v_grant.r_role), queen.application_origin_v1(), v_queues)
         ON CONFLICT DO NOTHING;
         -- A role that has a privilege came with the copy, and what the operator has revoked stays revoked.
         IF v_grant.r_copied AND NOT EXISTS (

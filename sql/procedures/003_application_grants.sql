@@ -1,4 +1,5 @@
--- Granting and revoking the roles of applications, which may call queen.send and queen.ack and nothing else.
+-- The grants of applications' roles, which may call queen.send and queen.ack and nothing else.
+-- 033_application_grant.sql makes them.
 --
 -- Locks: a grant or a revocation takes SHARE ROW EXCLUSIVE on application_roles, which blocks only
 -- other grants and revocations.
@@ -8,11 +9,12 @@
 BEGIN;
 
 -- Returns the tenant of the session's role. If that role has none, it returns that of p_caller, which differs
--- inside an application's SECURITY DEFINER function. It raises if neither has one.
+-- inside an application's SECURITY DEFINER function. It raises if neither has one, or if the grant is limited to
+-- other queues than p_queue, or than that of p_partition.
 --
 -- Only functions that run with their owner's rights call it, so current_user is the owner. A role's own grant
 -- comes first, then ownership, then the grants that it inherits.
-CREATE OR REPLACE FUNCTION queen.application_tenant_v2(p_caller TEXT)
+CREATE OR REPLACE FUNCTION queen.application_tenant_v2(p_caller TEXT, p_queue TEXT, p_partition UUID)
 RETURNS UUID
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -22,23 +24,30 @@ DECLARE
     v_role    OID;
     v_tenant  UUID;
     v_tenants UUID[];
+    v_queues  TEXT[]; -- NULL for all
 BEGIN
     FOREACH v_name IN ARRAY array_remove(ARRAY[COALESCE(NULLIF(current_setting('role'), 'none'), session_user), p_caller], NULL) LOOP
         v_role := to_regrole(quote_ident(v_name));
         -- The index finds the grant unless the role was renamed or the database copied.
-        SELECT a.tenant_id INTO v_tenant FROM queen.application_roles AS a WHERE a.role = v_role AND a.role_name = v_name;
+        SELECT a.tenant_id, a.queues INTO v_tenant, v_queues FROM queen.application_roles AS a WHERE a.role = v_role AND a.role_name = v_name;
         IF NOT FOUND THEN
-            SELECT g.r_tenant INTO v_tenant FROM queen.application_grants_v1() AS g WHERE g.r_role = v_role ORDER BY g.r_stored <> v_role;
+            SELECT g.r_tenant, a.queues INTO v_tenant, v_queues
+            FROM queen.application_grants_v1() AS g JOIN queen.application_roles AS a ON a.role = g.r_stored AND a.origin = g.r_origin
+            WHERE g.r_role = v_role ORDER BY g.r_stored <> v_role;
         END IF;
-        IF v_tenant <> queen.deleted_tenant_v1() THEN
+        IF v_tenant <> queen.deleted_tenant_v1() AND v_queues IS NULL THEN
             RETURN v_tenant;
         ELSIF FOUND THEN
             v_tenants := ARRAY[v_tenant];
         ELSIF pg_has_role(v_role, current_user, 'USAGE') THEN
             RETURN '00000000-0000-0000-0000-000000000001';
         ELSE
-            SELECT array_agg(DISTINCT g.r_tenant) INTO v_tenants
-            FROM queen.application_grants_v1() AS g WHERE pg_has_role(v_role, g.r_role, 'USAGE');
+            SELECT array_agg(DISTINCT g.r_tenant), CASE WHEN bool_and(a.queues IS NOT NULL) THEN array_remove(array_agg(e.name), NULL) END
+            INTO v_tenants, v_queues
+            FROM queen.application_grants_v1() AS g
+            JOIN queen.application_roles AS a ON a.role = g.r_stored AND a.origin = g.r_origin
+            LEFT JOIN unnest(a.queues) AS e (name) ON TRUE
+            WHERE pg_has_role(v_role, g.r_role, 'USAGE');
         END IF;
         EXIT WHEN v_tenants IS NOT NULL;
     END LOOP;
@@ -51,6 +60,19 @@ BEGIN
     ELSIF cardinality(v_tenants) > 1 THEN
         RAISE EXCEPTION 'role "%" inherits grants for different tenants', v_name USING ERRCODE = 'insufficient_privilege',
             HINT = 'Choose one of its roles with SET ROLE, or give it a grant of its own.';
+    ELSIF v_queues IS NOT NULL THEN
+        -- An unknown partition passes, and its ack fails as it does for every role.
+        p_queue := COALESCE(p_queue, (
+            SELECT (SELECT q.name FROM queen.queues AS q WHERE q.id = p.queue_id AND q.tenant_id = v_tenants[1])
+            FROM queen.log_partitions AS p WHERE p.id = p_partition));
+        IF p_queue IS NOT NULL AND NOT EXISTS (
+            SELECT FROM unnest(v_queues) AS e (name)
+            WHERE e.name = p_queue COLLATE "C" OR right(e.name, 1) = '*' AND starts_with(p_queue COLLATE "C", left(e.name, -1))
+        ) THEN
+            RAISE EXCEPTION 'role "%" is limited to some queues, and % is not among them', v_name,
+                COALESCE('that of partition ' || p_partition, quote_literal(p_queue)) USING ERRCODE = 'insufficient_privilege',
+                HINT = format('It may use %s. The owner of the schema changes that with queen.grant_application.', v_queues);
+        END IF;
     END IF;
     RETURN v_tenants[1];
 END
@@ -78,30 +100,6 @@ BEGIN
     END IF;
     PERFORM queen.application_bind_v1();
     RETURN v_role;
-END
-$$;
-
--- Lets a role, and the roles that inherit from it, call queen.send and queen.ack for one tenant. A
--- second call replaces the tenant.
-CREATE OR REPLACE FUNCTION queen.grant_application(role TEXT, tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
-RETURNS VOID
-LANGUAGE plpgsql
-SET search_path = pg_catalog, pg_temp
-AS $$
-#variable_conflict use_column
-DECLARE
-    v_role REGROLE := queen.application_lock_v1(grant_application.role);
-BEGIN
-    IF tenant IS NULL OR tenant = '00000000-0000-0000-0000-000000000000' THEN
-        RAISE EXCEPTION 'tenant is NULL or all zeros; give any other UUID, or omit it for the default tenant'
-            USING ERRCODE = 'invalid_parameter_value';
-    ELSIF tenant = queen.deleted_tenant_v1() THEN
-        RAISE EXCEPTION 'tenant % is reserved for deleted queues; give any other UUID', tenant USING ERRCODE = 'invalid_parameter_value';
-    END IF;
-    INSERT INTO queen.application_roles (role, tenant_id, role_name, origin)
-    VALUES (v_role, tenant, grant_application.role, queen.application_origin_v1())
-    ON CONFLICT (role, origin) DO UPDATE SET tenant_id = EXCLUDED.tenant_id;
-    PERFORM queen.application_allow_v1(v_role);
 END
 $$;
 

@@ -74,7 +74,7 @@ BEGIN
         headers := NULLIF(NULLIF(headers, 'null'), '{}');
         IF deliver_at > clock_timestamp() THEN
             INSERT INTO queen.log_staged_delayed (deliver_at, tenant_id, message_id, queue, "partition", txn, payload, headers)
-            VALUES (deliver_at, queen.application_require_active_v1(queen.application_tenant_v2(p_caller)),
+            VALUES (deliver_at, queen.application_require_active_v1(queen.application_tenant_v2(p_caller, queue, NULL)),
                 v_id, queue, "partition", transaction_id, v_payload, headers);
             RETURN v_id;
         END IF;
@@ -83,15 +83,15 @@ BEGIN
     INSERT INTO queen.log_staged (shard, tenant_id, message_id, queue, "partition", txn, payload, headers)
     VALUES (
         queen.log_staged_shard_v1(queue, "partition"),
-        -- This saves the call of application_tenant_v2 for a role with a grant of its own, and for the owner.
+        -- This saves the call of application_tenant_v2 for a role with a grant of its own for all queues, and for the owner.
         queen.application_require_active_v1(COALESCE(
             (SELECT NULLIF(a.tenant_id, queen.deleted_tenant_v1()) FROM queen.application_roles AS a
              WHERE a.role = to_regrole(quote_ident(COALESCE(NULLIF(current_setting('role'), 'none'), session_user)))
-               AND a.role_name = COALESCE(NULLIF(current_setting('role'), 'none'), session_user) LIMIT 1),
+               AND a.role_name = COALESCE(NULLIF(current_setting('role'), 'none'), session_user) AND a.queues IS NULL LIMIT 1),
             CASE WHEN session_user = current_user AND current_setting('role') = 'none' AND NOT EXISTS (
                      SELECT FROM queen.application_roles AS a WHERE a.role_name = session_user OR a.role = to_regrole(quote_ident(session_user)))
                  THEN '00000000-0000-0000-0000-000000000001'
-                 ELSE queen.application_tenant_v2(p_caller) END)),
+                 ELSE queen.application_tenant_v2(p_caller, queue, NULL) END)),
         v_id, queue, "partition", transaction_id, v_payload, headers);
     RETURN v_id;
 END

@@ -26,7 +26,7 @@ SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_tenant UUID := queen.application_require_active_v1(queen.application_tenant_v2(p_caller));
+    v_tenant UUID := queen.application_require_active_v1(queen.application_tenant_v2(p_caller, NULL, p_partition_id));
     -- Without COLLATE, these would take the collation of the caller's arguments.
     v_group  TEXT COLLATE "default" := COALESCE(NULLIF(p_consumer_group COLLATE "C", ''), '__QUEUE_MODE__');
     v_lease  TEXT COLLATE "default" := p_lease_id;

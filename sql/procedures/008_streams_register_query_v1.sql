@@ -92,6 +92,10 @@ BEGIN
         EXIT WHEN v_fresh;
     END LOOP;
 
+    IF q.source_queue !~ queen.listed_queues_v1() THEN
+        RETURN jsonb_build_object('success', FALSE, 'denied', TRUE, 'error',
+            format('the query "%s" reads a queue that is not among those of the caller; use another name', v_name));
+    END IF;
     IF q.config_hash <> v_hash AND (p_request ->> 'reset')::BOOLEAN IS NOT TRUE THEN
         RETURN jsonb_build_object('success', FALSE, 'query_id', q.id, 'name', v_name, 'error', format(
             'config_hash mismatch: query "%s" is registered with %s; send reset: true to delete its state, or use another name',
@@ -138,7 +142,8 @@ DECLARE
     v_query UUID;
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
-    SELECT q.id INTO v_query FROM queen_streams.queries AS q WHERE q.tenant_id = p_tenant AND q.name = p_name FOR NO KEY UPDATE;
+    SELECT q.id INTO v_query FROM queen_streams.queries AS q
+    WHERE q.tenant_id = p_tenant AND q.name = p_name AND q.source_queue ~ queen.listed_queues_v1() FOR NO KEY UPDATE;
     IF NOT FOUND THEN
         RETURN '{"deleted": false, "pending": false}';
     END IF;
@@ -163,7 +168,7 @@ SET jit = off
 AS $$
     WITH listed AS (
         SELECT q.* FROM queen_streams.queries AS q
-        WHERE q.tenant_id = p_tenant AND q.name COLLATE "C" > COALESCE(p_after, '')
+        WHERE q.tenant_id = p_tenant AND q.source_queue ~ queen.listed_queues_v1() AND q.name COLLATE "C" > COALESCE(p_after, '')
         ORDER BY q.name COLLATE "C"
         LIMIT p_limit + 1
     )

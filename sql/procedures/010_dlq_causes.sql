@@ -89,7 +89,7 @@ BEGIN
             FROM queen.queues AS q
             JOIN queen.log_partitions AS p ON p.queue_id = q.id
             JOIN queen.log_dlq AS d ON d.partition_id = p.id
-            WHERE q.tenant_id = v_tenant
+            WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
               AND (v_queue IS NULL OR q.name = v_queue)
               AND (v_partition IS NULL OR p.name = v_partition)
               AND (v_group IS NULL OR d.consumer_group = v_group)

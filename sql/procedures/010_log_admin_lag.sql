@@ -196,7 +196,7 @@ BEGIN
                    'haltedPartitions', g.halted
                ) ORDER BY g.consumer_group COLLATE "C", q.name COLLATE "C"), '[]')
         FROM groups AS g
-        JOIN queen.queues AS q ON q.id = g.queue_id
+        JOIN queen.queues AS q ON q.id = g.queue_id AND q.name ~ queen.listed_queues_v1()
         LEFT JOIN LATERAL (SELECT * FROM queen.sqs_queue_backlog_v1(g.queue_id) WHERE g.consumer_group = '__sqs__' OFFSET 0) AS b ON TRUE
         CROSS JOIN LATERAL (SELECT queen.seconds_since_v1(CASE WHEN b.r_pending IS NULL THEN g.oldest ELSE b.r_since END) AS seconds) AS s
         LEFT JOIN LATERAL queen.log_group_pause_v1(g.queue_id, g.consumer_group) AS z ON TRUE
@@ -235,6 +235,7 @@ BEGIN
         FROM (
             SELECT c.*
             FROM queen.log_lagging_cursors_v1(p_tenant, v_before) AS c
+            WHERE c.r_queue ~ queen.listed_queues_v1()
             ORDER BY c.r_since, c.r_group COLLATE "C", c.r_partition_id
             LIMIT p_limit
         ) AS l
@@ -278,7 +279,7 @@ BEGIN
                 LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
                 CROSS JOIN LATERAL queen.log_start_offset_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, g.r_at) AS n
                 CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, p_group, COALESCE(c.committed, n.r_next - 1)) AS f
-                WHERE q.tenant_id = p_tenant AND (p_queue IS NULL OR q.name = p_queue) AND (p_after IS NULL OR p.name > p_after)
+                WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1() AND (p_queue IS NULL OR q.name = p_queue) AND (p_after IS NULL OR p.name > p_after)
                   AND (c.partition_id IS NOT NULL OR g.r_at IS NOT NULL)
                 ORDER BY q.name, p.name
                 LIMIT p_limit

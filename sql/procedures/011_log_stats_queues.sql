@@ -111,7 +111,7 @@ BEGIN
                COALESCE(CASE WHEN p_cached THEN s.total_messages ELSE l.r_messages END, 0) AS messages,
                COALESCE(CASE WHEN v_segments THEN g.r_segments ELSE s.segment_count END, 0) AS segments
     ) AS f
-    WHERE q.tenant_id = p_tenant;
+    WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1();
     RETURN queen.tenant_usage_v1(p_tenant) || jsonb_build_object('queues', v_queues);
 END
 $$;

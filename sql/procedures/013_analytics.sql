@@ -104,7 +104,7 @@ BEGIN
                / queen.metrics_minutes_passed_v1(queen.metrics_bucket_v1(m.bucket_time, p_minutes), p_minutes), 2)
     FROM queen.queues AS q
     JOIN queen.queue_lag_metrics AS m ON m.queue_id = q.id
-    WHERE q.tenant_id = p_tenant
+    WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1()
       AND (p_queue IS NULL OR q.name = p_queue)
       AND (p_namespace IS NULL OR COALESCE(q.namespace, '') = p_namespace)
       AND (p_task IS NULL OR COALESCE(q.task, '') = p_task)
@@ -204,7 +204,7 @@ BEGIN
                sum(r.parked_count) AS parked
         FROM queen.queues AS q
         JOIN queen.queue_parked_replica AS r ON r.queue_id = q.id
-        WHERE q.tenant_id = v_tenant
+        WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
           AND (v_queue IS NULL OR q.name = v_queue)
           AND r.bucket_time >= queen.metrics_first_minute_v1(v_window.r_from) AND r.bucket_time <= v_window.r_to
         GROUP BY bucket, q.name, r.hostname, r.worker_id
@@ -275,7 +275,7 @@ BEGIN
                    AND (NULLIF(p_filters ->> 'queue', '') IS NULL OR q.name = p_filters ->> 'queue') AS chosen
         FROM queen.queues AS q
         LEFT JOIN LATERAL queen.queue_figures_v1(q.id) AS s ON TRUE
-        WHERE q.tenant_id = v_tenant
+        WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
     ), points AS MATERIALIZED (
         SELECT p.* FROM queen.queue_points_v1(v_tenant, v_window.r_from, v_window.r_to, v_window.r_minutes) AS p
     ), members AS MATERIALIZED (

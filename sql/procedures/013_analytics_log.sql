@@ -37,7 +37,7 @@ BEGIN
         FROM queen.queues AS q
         JOIN queen.log_partitions AS p ON p.queue_id = q.id
         JOIN queen.log_segments AS g ON g.partition_id = p.id
-        WHERE q.tenant_id = v_tenant
+        WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
           AND (v_queue IS NULL OR q.name = v_queue)
           AND (v_namespace IS NULL OR q.namespace = v_namespace)
           AND (v_task IS NULL OR q.task = v_task)
@@ -88,7 +88,7 @@ BEGIN
         FROM queen.queues AS q
         LEFT JOIN queen.log_partitions AS p ON p.queue_id = q.id
         CROSS JOIN LATERAL (SELECT queen.log_written_at_v1(p.last_write_at, p.written_at)) AS w (at)
-        WHERE q.tenant_id = v_tenant
+        WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
           AND (NOT p_filters ? 'queue' OR q.name = p_filters ->> 'queue')
           AND (NOT p_filters ? 'namespace' OR COALESCE(q.namespace, '') = p_filters ->> 'namespace')
           AND (NOT p_filters ? 'task' OR COALESCE(q.task, '') = p_filters ->> 'task')

@@ -46,7 +46,7 @@ BEGIN
             FROM queen.queues AS q
             JOIN queen.log_partitions AS p ON p.queue_id = q.id
             JOIN queen.log_dlq AS d ON d.partition_id = p.id
-            WHERE q.tenant_id = v_tenant
+            WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
               AND (v_queue IS NULL OR q.name = v_queue)
               AND (v_partition IS NULL OR p.name = v_partition)
               AND (v_group IS NULL OR d.consumer_group = v_group)
@@ -144,7 +144,7 @@ DECLARE
 BEGIN
     SELECT array_agg(q.id) INTO v_queues
     FROM queen.queues AS q
-    WHERE q.tenant_id = v_tenant
+    WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
       AND (v_queue IS NULL OR q.name = v_queue)
       AND (v_namespace IS NULL OR q.namespace = v_namespace)
       AND (v_task IS NULL OR q.task = v_task);

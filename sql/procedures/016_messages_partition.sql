@@ -69,7 +69,7 @@ BEGIN
     RETURN EXISTS (
         SELECT FROM queen.queues AS q
         JOIN queen.log_partitions AS p ON p.queue_id = q.id
-        WHERE q.tenant_id = (p_filters ->> '_tenant')::UUID AND p.txns_start > p.log_start
+        WHERE q.tenant_id = (p_filters ->> '_tenant')::UUID AND q.name ~ queen.listed_queues_v1() AND p.txns_start > p.log_start
           AND (p_filters ->> 'queue' IS NULL OR q.name = p_filters ->> 'queue')
           AND (p_filters ->> 'namespace' IS NULL OR q.namespace = p_filters ->> 'namespace')
           AND (p_filters ->> 'task' IS NULL OR q.task = p_filters ->> 'task')

@@ -13,7 +13,7 @@ RETURNS TABLE (r_id UUID, r_name TEXT)
 LANGUAGE sql STABLE
 AS $$
     SELECT q.id, q.name::TEXT FROM queen.queues AS q
-    WHERE q.tenant_id = (p_filters ->> '_tenant')::UUID
+    WHERE q.tenant_id = (p_filters ->> '_tenant')::UUID AND q.name ~ queen.listed_queues_v1()
       AND (p_filters ->> 'queue' IS NULL OR q.name = p_filters ->> 'queue')
       AND (p_filters ->> 'namespace' IS NULL OR q.namespace = p_filters ->> 'namespace')
       AND (p_filters ->> 'task' IS NULL OR q.task = p_filters ->> 'task')

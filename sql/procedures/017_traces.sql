@@ -160,7 +160,7 @@ BEGIN
     JOIN queen.message_traces AS t ON t.id = n.trace_id
     JOIN queen.log_partitions AS p ON p.id = t.partition_id
     JOIN queen.queues AS q ON q.id = p.queue_id
-    WHERE n.trace_name = p_trace_name AND q.tenant_id = p_tenant;
+    WHERE n.trace_name = p_trace_name AND q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1();
 
     SELECT array_agg(x.id ORDER BY x.created_at, x.id),
            array_agg(jsonb_build_object(
@@ -174,7 +174,7 @@ BEGIN
         JOIN queen.message_traces AS t ON t.id = n.trace_id
         JOIN queen.log_partitions AS p ON p.id = t.partition_id
         JOIN queen.queues AS q ON q.id = p.queue_id
-        WHERE n.trace_name = p_trace_name AND q.tenant_id = p_tenant AND (t.created_at, t.id) > (v_at, v_id)
+        WHERE n.trace_name = p_trace_name AND q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1() AND (t.created_at, t.id) > (v_at, v_id)
         ORDER BY t.created_at, t.id
         LIMIT p_limit + 1 OFFSET p_offset
     ) AS x;
@@ -209,7 +209,7 @@ BEGIN
         JOIN queen.message_traces AS t ON t.id = n.trace_id
         JOIN queen.log_partitions AS p ON p.id = t.partition_id
         JOIN queen.queues AS q ON q.id = p.queue_id
-        WHERE q.tenant_id = p_tenant
+        WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1()
         GROUP BY n.trace_name
     ), page AS (
         SELECT * FROM names AS n

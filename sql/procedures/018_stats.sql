@@ -161,7 +161,7 @@ AS $$
         FROM queen.queues AS q
         LEFT JOIN LATERAL queen.queue_figures_v1(q.id) AS s ON TRUE
         CROSS JOIN LATERAL (SELECT count(*) AS partitions FROM queen.log_partitions AS p WHERE p.queue_id = q.id) AS n
-        WHERE q.tenant_id = p_tenant
+        WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1()
         GROUP BY 1
     ) AS g
 $$;
@@ -217,7 +217,7 @@ BEGIN
     INTO v_queues
     FROM (
         SELECT u.* FROM queen.queues AS u
-        WHERE u.tenant_id = v_tenant
+        WHERE u.tenant_id = v_tenant AND u.name ~ queen.listed_queues_v1()
           AND (v_queue IS NULL OR u.name = v_queue)
           AND (v_namespace IS NULL OR u.namespace = v_namespace)
           AND (v_task IS NULL OR u.task = v_task)
@@ -246,6 +246,7 @@ AS $$
     FROM queen.stats AS s
     WHERE s.stat_type = 'queue' AND s.consumer_group = '__QUEUE_MODE__' AND s.pending_messages > 0
       AND (p_tenant IS NULL OR s.tenant_id = p_tenant)
+      AND (queen.listed_queues_v1() = '' OR s.queue_id IN (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1()))
 $$;
 
 -- Returns the part of a tenant's overview that comes from the refresh: the totals and lag of its
@@ -257,7 +258,7 @@ RETURNS JSONB
 LANGUAGE sql STABLE
 AS $$
     SELECT jsonb_build_object(
-        'queues', (SELECT count(*) FROM queen.queues AS q WHERE q.tenant_id = p_tenant),
+        'queues', (SELECT count(*) FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1()),
         'partitions', COALESCE(sum(s.child_count), 0),
         'namespaces', count(DISTINCT COALESCE(s.namespace, '')),
         'tasks', count(DISTINCT COALESCE(s.task, '')),
@@ -272,6 +273,7 @@ AS $$
         'statsAge', queen.stats_age_v1())
     FROM queen.stats AS s
     WHERE s.stat_type = 'queue' AND s.consumer_group = '__QUEUE_MODE__' AND s.tenant_id = p_tenant
+      AND (queen.listed_queues_v1() = '' OR s.queue_id IN (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1()))
 $$;
 
 -- Returns a tenant's overview, with message rates over the last five minutes.
@@ -291,11 +293,11 @@ DECLARE
     v_rates RECORD;
     v_now   RECORD;
 BEGIN
-    IF p_tenant <> '00000000-0000-0000-0000-000000000001' OR p_tenancy AND queen.has_other_tenants_v1() THEN
+    IF p_tenant <> '00000000-0000-0000-0000-000000000001' OR queen.listed_queues_v1() <> '' OR p_tenancy AND queen.has_other_tenants_v1() THEN
         SELECT COALESCE(sum(m.push_messages), 0) AS pushed, COALESCE(sum(m.ack_success), 0) AS acked INTO v_rates
         FROM queen.queues AS q
         JOIN queen.queue_lag_metrics AS m ON m.queue_id = q.id
-        WHERE q.tenant_id = p_tenant AND m.bucket_time > now() - INTERVAL '5 minutes' AND m.bucket_time <= now();
+        WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1() AND m.bucket_time > now() - INTERVAL '5 minutes' AND m.bucket_time <= now();
         RETURN queen.get_stats_overview_v1(p_tenant) || queen.overview_throughput_v1(v_rates.pushed, v_rates.acked);
     END IF;
     SELECT COALESCE(max(s.push_messages), 0) AS pushed, COALESCE(max(s.ack_success), 0) AS acked, COALESCE(max(s.ack_failed), 0) AS failed

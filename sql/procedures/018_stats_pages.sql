@@ -26,7 +26,7 @@ BEGIN
                        WHEN 'partitions' THEN -s.child_count END, 0) AS rank
             FROM queen.queues AS q
             LEFT JOIN LATERAL queen.queue_figures_v1(q.id) AS s ON TRUE
-            WHERE q.tenant_id = p_tenant AND (p_name IS NULL OR strpos(lower(q.name), lower(p_name)) > 0)
+            WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1() AND (p_name IS NULL OR strpos(lower(q.name), lower(p_name)) > 0)
               AND (p_namespace IS NULL OR q.namespace = p_namespace) AND (p_task IS NULL OR q.task = p_task)
         )
         SELECT queen.page_v1('queues', array_agg(jsonb_build_object(
@@ -159,7 +159,7 @@ BEGIN
                 ORDER BY x.name
                 LIMIT p_limit + 1
             ) AS p
-            WHERE q.tenant_id = p_tenant AND (p_queue IS NULL OR q.name = p_queue)
+            WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1() AND (p_queue IS NULL OR q.name = p_queue)
             ORDER BY p.name, q.name
             LIMIT p_limit + 1
         ) AS l

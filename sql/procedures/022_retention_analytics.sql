@@ -49,7 +49,7 @@ BEGIN
         WHERE h.executed_at >= v_window.r_from AND h.executed_at <= v_window.r_to
           AND h.retention_type NOT LIKE '\_\_%\_\_'
           AND COALESCE(q.tenant_id, h.tenant_id, '00000000-0000-0000-0000-000000000001') = v_tenant
-          AND (v_queue IS NULL OR q.name = v_queue)
+          AND (v_queue IS NULL OR q.name = v_queue) AND COALESCE(q.name, '') ~ queen.listed_queues_v1()
         GROUP BY 1, 2
     ), buckets AS (
         SELECT p.bucket, sum(p.by_age) AS by_age, sum(p.completed) AS completed, sum(p.evicted) AS evicted,

@@ -88,7 +88,7 @@ BEGIN
             ) AS o ON TRUE
             CROSS JOIN LATERAL (SELECT make_interval(secs => q.completed_retention_seconds) AS period) AS r
             CROSS JOIN LATERAL (SELECT (q.retention_enabled AND q.completed_retention_seconds > 0 AND o.at < now() - r.period) IS TRUE AS due) AS d
-            WHERE q.tenant_id = p_tenant AND (p_queue IS NULL OR q.name = p_queue)
+            WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1() AND (p_queue IS NULL OR q.name = p_queue)
               AND (p_name IS NULL OR strpos(lower(q.name), lower(p_name)) > 0)
         ), page AS MATERIALIZED (
             SELECT m.* FROM matches AS m

@@ -78,7 +78,7 @@ BEGIN
                    floor(EXTRACT(EPOCH FROM v_now - LEAST(v_now, min(x.due))) * 1000)::BIGINT AS age,
                    row_number() OVER (ORDER BY min(x.due), x.queue COLLATE "C") AS place
             FROM examined AS x
-            WHERE x.tenant_id = p_tenant AND x.n <= p_cap
+            WHERE x.tenant_id = p_tenant AND x.n <= p_cap AND x.queue ~ queen.listed_queues_v1()
               AND (x.tenant_id, x.queue) NOT IN (SELECT k.tenant_id, k.queue FROM queen.log_staged_deletions AS k)
             GROUP BY x.queue
         )

@@ -264,7 +264,7 @@ BEGIN
     RETURN (
         SELECT COALESCE(jsonb_agg(jsonb_build_object('namespace', n.namespace, 'keys', n.keys) ORDER BY n.namespace COLLATE "C"), '[]')
         FROM (
-            SELECT k.namespace, count(*) AS keys FROM queen.kv AS k WHERE k.tenant_id = p_tenant GROUP BY k.namespace
+            SELECT k.namespace, count(*) AS keys FROM queen.kv AS k WHERE k.tenant_id = p_tenant AND k.namespace ~ queen.listed_queues_v1() GROUP BY k.namespace
         ) AS n
     );
 END

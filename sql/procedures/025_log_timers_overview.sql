@@ -25,8 +25,11 @@ DECLARE
     v_rows  JSONB[];
 BEGIN
     FOR v_i IN 0 .. p_limit LOOP
-        SELECT t.queue INTO v_queue FROM queen.log_timers AS t WHERE t.tenant_id = p_tenant AND t.queue > v_queue ORDER BY t.queue LIMIT 1;
-        EXIT WHEN NOT FOUND;
+        LOOP
+            SELECT t.queue INTO v_queue FROM queen.log_timers AS t WHERE t.tenant_id = p_tenant AND t.queue > v_queue ORDER BY t.queue LIMIT 1;
+            EXIT WHEN NOT FOUND OR v_queue ~ queen.listed_queues_v1();
+        END LOOP;
+        EXIT WHEN v_queue IS NULL;
         v_names := v_names || v_queue;
         -- The row after the page only makes page_v1 report a next one.
         v_rows := v_rows || (
@@ -54,7 +57,7 @@ BEGIN
         FROM (
             SELECT x.queue, x.timer_key, count(*) OVER () AS total
             FROM queen.log_timers AS x
-            WHERE x.tenant_id = p_tenant AND (p_queue = '' OR x.queue = p_queue) AND queen.log_timer_stuck_v1(x.attempts, x.deliver_at)
+            WHERE x.tenant_id = p_tenant AND x.queue ~ queen.listed_queues_v1() AND (p_queue = '' OR x.queue = p_queue) AND queen.log_timer_stuck_v1(x.attempts, x.deliver_at)
             ORDER BY x.deliver_at, x.queue, x.timer_key
             LIMIT p_limit
         ) AS s

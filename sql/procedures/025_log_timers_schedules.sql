@@ -232,8 +232,11 @@ DECLARE
     v_rows  JSONB[];
 BEGIN
     FOR v_i IN 0 .. p_limit LOOP
-        SELECT s.queue INTO v_queue FROM queen.log_schedules AS s WHERE s.tenant_id = p_tenant AND s.queue > v_queue ORDER BY s.queue LIMIT 1;
-        EXIT WHEN NOT FOUND;
+        LOOP
+            SELECT s.queue INTO v_queue FROM queen.log_schedules AS s WHERE s.tenant_id = p_tenant AND s.queue > v_queue ORDER BY s.queue LIMIT 1;
+            EXIT WHEN NOT FOUND OR v_queue ~ queen.listed_queues_v1();
+        END LOOP;
+        EXIT WHEN v_queue IS NULL;
         v_names := v_names || v_queue;
         -- The row after the page only makes page_v1 report a next one.
         v_rows := v_rows || (

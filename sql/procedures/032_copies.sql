@@ -226,7 +226,7 @@ BEGIN
     END IF;
     RETURN QUERY SELECT * FROM queen.copy_sequences_v1();
 
-    IF has_function_privilege('public', 'queen.grant_application(text, uuid)', 'EXECUTE') THEN
+    IF has_function_privilege('public', 'queen.revoke_application(text)', 'EXECUTE') THEN
         RETURN QUERY SELECT 'the schemas and the functions for applications have lost their privileges',
             'GRANT USAGE ON SCHEMA queen, queen_streams TO PUBLIC; SELECT queen.application_close_v1()';
     END IF;

@@ -95,7 +95,7 @@ BEGIN
     INTO v_ids, v_tokens
     FROM (
         SELECT w.id, w.queue, w.consumer_group FROM queen.webhooks AS w
-        WHERE w.tenant_id = p_tenant AND (p_queue IS NULL OR w.queue = p_queue)
+        WHERE w.tenant_id = p_tenant AND w.queue ~ queen.listed_queues_v1() AND (p_queue IS NULL OR w.queue = p_queue)
           AND (w.queue, w.consumer_group) > (left(p_after, v_length), substr(p_after, v_length + 1))
         ORDER BY w.queue, w.consumer_group
         LIMIT p_limit + 1

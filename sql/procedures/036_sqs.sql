@@ -19,7 +19,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT ARRAY(
         SELECT s.r_name FROM queen.sqs_queues_of_v1(p_tenant) AS s
-        WHERE starts_with(s.r_name, p_prefix) AND s.r_name COLLATE "C" > p_after AND (p_target IS NULL OR s.r_dead_letter_queue = p_target)
+        WHERE starts_with(s.r_name, p_prefix) AND s.r_name ~ queen.listed_queues_v1() AND s.r_name COLLATE "C" > p_after AND (p_target IS NULL OR s.r_dead_letter_queue = p_target)
         ORDER BY s.r_name COLLATE "C" LIMIT p_limit)
 $$;
 

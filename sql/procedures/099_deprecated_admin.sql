@@ -136,7 +136,7 @@ RETURNS UUID
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-    SELECT queen.application_tenant_v2(NULL)
+    SELECT queen.application_tenant_v2(NULL, NULL, NULL)
 $$;
 
 -- Is application_close_v1 under the name that generation 6 has released.

@@ -62,7 +62,7 @@ No shared secret is generated beside public keys, because whoever can read it ca
 {{- end }}
 {{- range $name, $value := dict "JWT_PUBLIC_KEY" .publicKey "JWT_ISSUER" .issuer "JWT_AUDIENCE" .audience "JWT_TENANT_CLAIM" $tenancy.claim
   "JWT_TENANT_FROM_NAME" $tenancy.fromName "JWT_DEFAULT_TENANT_NAME" $tenancy.defaultName "JWT_CLIENT_ID" (.clientIds | default "")
-  "JWT_ROLES_CLAIM" .claims.role "JWT_ROLES_ARRAY_CLAIM" .claims.roles "JWT_ROLE_ADMIN" .roles.admin
+  "JWT_ROLES_CLAIM" .claims.role "JWT_ROLES_ARRAY_CLAIM" .claims.roles "JWT_QUEUES_CLAIM" .claims.queues "JWT_ROLE_ADMIN" .roles.admin
   "JWT_ROLE_READ_WRITE" .roles.readWrite "JWT_ROLE_READ_ONLY" .roles.readOnly "JWT_ROLE_WRITE_ONLY" .roles.writeOnly }}
 {{- /* An empty list is passed on, because it grants a role to nobody. */}}
 {{- if kindIs "slice" $value }}{{ $value = toJson $value }}{{ end }}

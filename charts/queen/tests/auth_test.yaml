@@ -81,10 +81,12 @@ tests:
   - it: passes lists as JSON and a name unchanged
     set:
       auth.clientIds: [a, b]
+      auth.claims.queues: queues
       auth.roles: {admin: "CN=Queen Admins,DC=shop", readWrite: [billing, shipping], readOnly: []}
       tenancy: {claim: org_id, fromName: true, defaultName: org_ops}
     template: broker/workload.yaml
     asserts:
+      - contains: {path: *broker, content: {name: JWT_QUEUES_CLAIM, value: queues}}
       - contains: {path: *broker, content: {name: JWT_CLIENT_ID, value: '["a","b"]'}}
       - contains: {path: *broker, content: {name: JWT_ROLE_ADMIN, value: 'CN=Queen Admins,DC=shop'}}
       - contains: {path: *broker, content: {name: JWT_ROLE_READ_WRITE, value: '["billing","shipping"]'}}

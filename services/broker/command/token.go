@@ -17,7 +17,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 )
 
-const tokenUsage = `usage: broker token --role ROLE [--subject NAME] [--tenant UUID] [--ttl 24h]
+const tokenUsage = `usage: broker token --role ROLE [--subject NAME] [--tenant UUID] [--queue NAME] [--ttl 24h]
 
 Prints a token that is signed with JWT_SECRET. Run it with the brokers' JWT_* variables.
 
@@ -25,6 +25,8 @@ Prints a token that is signed with JWT_SECRET. Run it with the brokers' JWT_* va
   --subject NAME  stored as producerSub with the messages, and logged for admin calls
   --tenant UUID   needs JWT_TENANT_CLAIM; the default tenant if omitted.
                   With JWT_TENANT_FROM_NAME, give the tenant's name instead
+  --queue NAME    limits the token to this queue, or to a prefix such as 'billing.*';
+                  may be repeated. Needs JWT_QUEUES_CLAIM
   --ttl 24h       how long the token is valid, such as 15m, 12h or 90d
 `
 
@@ -88,6 +90,14 @@ func parseGrant(args []string, cfg auth.Config) (auth.Grant, error) {
 			return errors.New("JWT_TENANT_CLAIM must name the claim for the tenant")
 		}
 		return nil
+	})
+	flags.Func("queue", "", func(name string) error {
+		if cfg.QueuesClaim == "" {
+			return errors.New("JWT_QUEUES_CLAIM must name the claim for the queues, here and on every broker")
+		}
+		g.Queues = append(g.Queues, name)
+		_, err := entry.ParseQueueList(g.Queues)
+		return err
 	})
 	flags.Func("ttl", "", func(text string) (err error) {
 		g.Lifetime, err = parseLifetime(text)

@@ -25,17 +25,18 @@ func runToken(args string) (code int, stdout, stderr string) {
 func TestTokenIsAcceptedUnderTheSameSettings(t *testing.T) {
 	const tenant = "0b0e7a52-6f0c-4d0e-9a53-3c1d1f0a7e11"
 	configtest.Environment(t, []string{"JWT_"}, "JWT_ENABLED", "true", "JWT_SECRET", testSecret, "JWT_ALGORITHM", " hs512",
-		"JWT_ISSUER", "us", "JWT_AUDIENCE", "queen", "JWT_ROLE_READ_ONLY", "viewer", "JWT_TENANT_CLAIM", "org")
+		"JWT_ISSUER", "us", "JWT_AUDIENCE", "queen", "JWT_ROLE_READ_ONLY", "viewer", "JWT_TENANT_CLAIM", "org", "JWT_QUEUES_CLAIM", "queues")
 	var cfg auth.Config
 	require.NoError(t, config.Load(&cfg))
 	broker, err := auth.New(cfg, nil)
 	require.NoError(t, err)
 
-	code, token, problems := runToken("--role read-only --role Write_Only --subject billing --ttl 3650d --tenant " + tenant)
+	code, token, problems := runToken("--role read-only --role Write_Only --subject billing --queue a --queue b.* --ttl 3650d --tenant " + tenant)
 	require.Equal(t, exitOK, code, problems)
 	caller, err := broker.Authenticate(t.Context(), http.Header{"Authorization": {token}})
 	require.NoError(t, err)
 	require.Equal(t, []any{"billing", entry.ReadOnly | entry.WriteOnly, tenant}, []any{caller.Subject, caller.Roles, caller.Tenant.String()})
+	require.Equal(t, []string{"a", "b.*"}, caller.Queues.Entries())
 	require.WithinDuration(t, time.Now().Add(maxTokenDays*day), caller.Expires, time.Hour)
 }
 
@@ -47,6 +48,7 @@ func TestTokenNamesWhatIsWrong(t *testing.T) {
 		"--role admin --ttl 0s":    "between 1s and 3650d",
 		"--role admin --ttl 3651d": "between 1s and 3650d",
 		"--role admin --tenant x":  "a UUID is required",
+		"--role admin --queue a":   "JWT_QUEUES_CLAIM must name",
 		"--role admin extra":       "unknown arguments",
 		"--role admin --tenant 0b0e7a52-6f0c-4d0e-9a53-3c1d1f0a7e11": "JWT_TENANT_CLAIM must name",
 	} {

@@ -206,7 +206,7 @@ func TestAckResponsesAreTheSameWithAndWithoutOptimizations(t *testing.T) {
 			case step == 8:
 				n := len(fast.batches) - 1
 				both("extend", func(s *side) any {
-					res, err := s.brokers[broker].ack.Extend(context.Background(), tenant, s.batches[n][0].LeaseID, 90)
+					res, err := s.brokers[broker].ack.Extend(context.Background(), tenant, s.batches[n][0].LeaseID, 90, nil)
 					return []any{res.Renewed, res.ExpiresAt != "", err}
 				})
 			default:
@@ -271,7 +271,7 @@ func TestALeaseIsExtendedByAnyBroker(t *testing.T) {
 	require.Len(t, ms, 3)
 	for i := range 6 {
 		e := brokers[i%3]
-		res, err := e.ack.Extend(t.Context(), tenant, ms[0].LeaseID, 100+i)
+		res, err := e.ack.Extend(t.Context(), tenant, ms[0].LeaseID, 100+i, nil)
 		require.NoError(t, err)
 		require.Equal(t, 3, res.Renewed)
 		at, err := time.Parse(time.RFC3339Nano, res.ExpiresAt)
@@ -280,7 +280,7 @@ func TestALeaseIsExtendedByAnyBroker(t *testing.T) {
 	}
 	brokers[1].settle(wire.AckCompleted, ms[0])
 	for _, e := range brokers {
-		res, err := e.ack.Extend(t.Context(), tenant, ms[0].LeaseID, 300)
+		res, err := e.ack.Extend(t.Context(), tenant, ms[0].LeaseID, 300, nil)
 		require.NoError(t, err)
 		require.Equal(t, 2, res.Renewed)
 	}

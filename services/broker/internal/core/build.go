@@ -175,7 +175,7 @@ func (c *Core) buildGate() {
 	cfg := c.Config
 	c.Gate = &entry.Gate{
 		TenantsConnect: cfg.Security.TenantClaim != "", Connected: c.Connected.Load, Suspensions: c.Suspensions, HasSQS: c.Store.TenantHasSQS,
-		Slots: entry.NewSlots(c.AdmitMaintenance), DigestKeys: entry.NewDigestKeys(cfg.Encryption),
+		Slots: entry.NewSlots(c.AdmitMaintenance), DigestKeys: entry.NewDigestKeys(cfg.Encryption), QueuesOf: c.queuesOf,
 		Memory: limits.NewMemory(limits.MemoryConfig{
 			MaxBodyBytes: cfg.Server.MaxBodyBytes, MaxInflightBytes: cfg.Server.MaxInflightBytes, MaxItemBytes: cfg.ItemBytes(),
 			MaxWaiting: cfg.Admission.MaxWaiting, MaxKVValueBytes: int64(cfg.KV.MaxValueBytes), MaxKVReadBytes: int64(cfg.KV.MaxReadBytes),

@@ -61,14 +61,14 @@ func TestOneLeaseSpansSeveralPartitions(t *testing.T) {
 	require.Len(t, e.popped("q", group("capped"), batch(10), partitionsOf(5)), 10)
 	ms := e.popped("q", partitionsOf(5))
 	require.Len(t, ms, 20)
-	res, err := e.ack.Extend(t.Context(), tenant, ms[0].LeaseID, 120)
+	res, err := e.ack.Extend(t.Context(), tenant, ms[0].LeaseID, 120, nil)
 	require.NoError(t, err)
 	require.Equal(t, 5, res.Renewed)
 	require.NotEmpty(t, res.ExpiresAt)
 	for _, r := range e.settle(wire.AckCompleted, ms...) {
 		require.True(t, r.LeaseReleased)
 	}
-	res, err = e.ack.Extend(t.Context(), tenant, ms[0].LeaseID, 120)
+	res, err = e.ack.Extend(t.Context(), tenant, ms[0].LeaseID, 120, nil)
 	require.NoError(t, err)
 	require.Equal(t, wire.ExtendResult{LeaseID: ms[0].LeaseID}, res)
 }
@@ -220,7 +220,7 @@ func TestAnAckWithoutLeaseDeadLettersAfterExpiry(t *testing.T) {
 	ms := e.popped("q", lease(1))
 	held := ackOf(ms[0], store.QueueModeGroup, wire.AckCompleted)
 	require.Eventually(t, func() bool { // wait for the lease to expire
-		res, err := e.ack.Extend(context.Background(), tenant, "unknown", 1)
+		res, err := e.ack.Extend(context.Background(), tenant, "unknown", 1, nil)
 		return err == nil && res.Renewed == 0 && e.expired(ms[0])
 	}, 20*time.Second, 50*time.Millisecond)
 	require.Equal(t, "invalid or expired lease", e.acked(held)[0].Error)

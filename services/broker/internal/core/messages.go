@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -13,6 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // Pusher stores messages. It must not read the items' payloads after it returns, because the next
@@ -24,7 +26,7 @@ type Pusher interface {
 // Acker acknowledges delivered messages and looks after their leases.
 type Acker interface {
 	Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error)
-	Extend(ctx context.Context, tenant uuid.UUID, leaseID string, seconds int) (wire.ExtendResult, error)
+	Extend(ctx context.Context, tenant uuid.UUID, leaseID string, seconds int, check settle.CursorCheck) (wire.ExtendResult, error)
 	LeaseStates(ctx context.Context, tenant uuid.UUID, leases []store.CursorLease) ([]string, error)
 	Isolate(ctx context.Context, tenant uuid.UUID, lease store.CursorLease) (string, error)
 }
@@ -103,13 +105,29 @@ func (s *Messages) Extend(ctx context.Context, call *entry.Call, lease string, s
 	if err := call.Enter(entry.Extend); err != nil || wire.CheckName(wire.KindLease, lease) != nil {
 		return wire.ExtendResult{LeaseID: lease}, err
 	}
-	result, err := s.Acks.Extend(ctx, call.Tenant, lease, min(max(seconds, 1), math.MaxInt32))
-	return result, dbcall.Failed("renew", err)
+	var denied error
+	result, err := s.Acks.Extend(ctx, call.Tenant, lease, min(max(seconds, 1), math.MaxInt32), func(at []store.CursorKey) bool {
+		denied = checkCursors(ctx, call, at, func(k store.CursorKey) uuid.UUID { return k.PartitionID })
+		return denied == nil
+	})
+	return result, cmp.Or(denied, dbcall.Failed("renew", err))
+}
+
+// checkCursors is entry.Call.CheckIDs for the partitions of cursors.
+func checkCursors[T any](ctx context.Context, call *entry.Call, cursors []T, partition func(T) uuid.UUID) error {
+	var ids []uuid.UUID
+	for i := 0; call.Queues != nil && i < len(cursors); i++ {
+		ids = append(ids, partition(cursors[i]))
+	}
+	return call.CheckIDs(ctx, ids...)
 }
 
 // CheckLeases returns the state of each lease: held, paused or ended.
 func (s *Messages) CheckLeases(ctx context.Context, call *entry.Call, leases []store.CursorLease) ([]string, error) {
 	if err := call.Enter(entry.CheckLeases); err != nil {
+		return nil, err
+	}
+	if err := checkCursors(ctx, call, leases, func(l store.CursorLease) uuid.UUID { return l.PartitionID }); err != nil {
 		return nil, err
 	}
 	states, err := s.Acks.LeaseStates(ctx, call.Tenant, leases)
@@ -119,6 +137,9 @@ func (s *Messages) CheckLeases(ctx context.Context, call *entry.Call, leases []s
 // Isolate records that a consumer handles nothing but the message of a lease, and returns the lease's state.
 func (s *Messages) Isolate(ctx context.Context, call *entry.Call, lease store.CursorLease) (string, error) {
 	if err := call.Enter(entry.Isolate); err != nil {
+		return "", err
+	}
+	if err := call.CheckIDs(ctx, lease.PartitionID); err != nil {
 		return "", err
 	}
 	state, err := s.Acks.Isolate(ctx, call.Tenant, lease)

@@ -112,6 +112,7 @@ type Caller struct {
 	Subject string // empty without a token, or if the token has none
 	Roles   Roles
 	Tenant  uuid.UUID
+	Queues  *QueueList
 	Expires time.Time // zero if the token does not expire
 	// AcceptedUntil is Expires plus the allowed clock skew.
 	AcceptedUntil time.Time
@@ -141,7 +142,13 @@ const NotConnectedText = "the broker has not reached the database since it start
 var ErrNotConnected = fmt.Errorf("%w: %s", pgdb.ErrPool, NotConnectedText)
 
 // ForbiddenError rejects a caller that lacks a permission.
-type ForbiddenError struct{ Detail string }
+type ForbiddenError struct {
+	Detail string
+	Code   string // may be empty
+}
+
+// ErrAllQueues rejects a caller with a QueueList, for a call that cannot be restricted to those queues.
+var ErrAllQueues = OutsideQueues("this call covers all queues")
 
 // Error returns a text that existing clients may match.
 func (e *ForbiddenError) Error() string { return "Insufficient permissions" }
@@ -160,6 +167,8 @@ type Gate struct {
 	Suspensions *limits.Suspensions
 	// HasSQS reports whether a tenant has an SQS queue.
 	HasSQS func(context.Context, uuid.UUID) (bool, error)
+	// QueuesOf returns the queues of those ids that Call.CheckIDs knows.
+	QueuesOf func(ctx context.Context, tenant uuid.UUID, ids []uuid.UUID) (map[uuid.UUID]string, error)
 	// Audit receives the audit log. It is nil if callers cannot be told apart.
 	Audit *slog.Logger
 }
@@ -170,12 +179,14 @@ func (g *Gate) OperatorOnly(op *Operation) bool { return op.AllTenants && g.Tena
 // Authorize returns a *ForbiddenError unless the caller may make the call.
 func (g *Gate) Authorize(caller *Caller, op *Operation) error {
 	switch {
+	case op.AllTenants && caller.Queues != nil:
+		return ErrAllQueues
 	case g.OperatorOnly(op):
 		if caller.Roles&Admin == 0 || caller.Tenant != store.DefaultTenant() {
-			return &ForbiddenError{"this route covers all tenants and needs the role admin in the default tenant"}
+			return &ForbiddenError{Detail: "this route covers all tenants and needs the role admin in the default tenant"}
 		}
 	case !op.Public && !caller.Exempt && caller.Roles&op.Roles == 0:
-		return &ForbiddenError{"this route needs one of these roles: " + strings.Join(op.Roles.Names(), ", ")}
+		return &ForbiddenError{Detail: "this route needs one of these roles: " + strings.Join(op.Roles.Names(), ", ")}
 	}
 	return nil
 }

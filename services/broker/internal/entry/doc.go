@@ -1,5 +1,5 @@
 // Package entry holds the rules that every call to the engine must pass, whatever its protocol: the
-// caller's role and tenant, the audit log, the memory budgets, and the validation of names, headers
+// caller's role, tenant and queues, the audit log, the memory budgets, and the validation of names, headers
 // and payloads. It also has the kinds of error that features report, and the slots of management calls.
 //
 // A front end identifies the Caller, begins one Call for each request, and ends it after the response:

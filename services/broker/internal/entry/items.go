@@ -31,12 +31,16 @@ func CheckPayloadSizes[T any](list string, items []T, payload func(*T) []byte) e
 // AdmitPush enters a push. It validates the items, fills in their defaults and reserves their memory.
 func (c *Call) AdmitPush(ctx context.Context, items []wire.PushItem) error {
 	return cmp.Or(admit(ctx, c, Push, "items", items, limits.Items{Cost: limits.ItemCost}, checkPush),
+		CheckQueuesOf(c, items, func(item *wire.PushItem) string { return item.Queue }),
 		CheckPayloadSizes("items", items, func(item *wire.PushItem) []byte { return item.Payload }))
 }
 
 // AdmitAcks is like AdmitPush for acks.
 func (c *Call) AdmitAcks(ctx context.Context, req wire.AckRequest) error {
 	err := cmp.Or(admit(ctx, c, Ack, "acknowledgments", req.Items, limits.Items{Cost: limits.ItemCost}, checkAck), req.Check())
+	if err == nil {
+		err = checkPartitions(ctx, c, req.Items, func(item *wire.AckItem) string { return item.PartitionID })
+	}
 	if err != nil {
 		return err
 	}
@@ -59,10 +63,27 @@ func (c *Call) AdmitTransaction(ctx context.Context, req *wire.TxRequest) error 
 	if err = cmp.Or(err, req.Check(), CheckPayloadSizes("operations", req.Ops, func(op *wire.TxOp) []byte { return op.Push.Payload })); err != nil {
 		return err
 	}
+	if err := c.checkTransactionQueues(ctx, req); err != nil {
+		return err
+	}
 	if err := checkConsumers(ctx, c, req.Ops, func(op *wire.TxOp) string { return op.Ack.Group }); err != nil {
 		return err
 	}
 	return c.Response.ReserveForKeys(ctx, req.KV)
+}
+
+// checkTransactionQueues leaves out requiredLeases, which only give lease ids to the acks.
+func (c *Call) checkTransactionQueues(ctx context.Context, req *wire.TxRequest) error {
+	err := cmp.Or(c.CheckKeyOperations(req.KV), c.CheckTimerOperations(req.Timers))
+	for i := 0; err == nil && i < len(req.Ops); i++ {
+		if op := &req.Ops[i]; op.Kind != wire.TxAck {
+			err = c.CheckQueues(op.Push.Queue)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return checkPartitions(ctx, c, req.Ops, func(op *wire.TxOp) string { return op.Ack.PartitionID })
 }
 
 // admit enters an operation on a list of items. check returns the size of a valid item.
@@ -124,7 +145,7 @@ func checkAck(item *wire.AckItem) (size int, err error) {
 // AdmitPop enters a pop. It validates the names and the query, replaces zero values by their defaults,
 // and ends the wait when the caller's token expires.
 func (c *Call) AdmitPop(ctx context.Context, queue, partition string, q *wire.PopQuery, defaults wire.PopDefaults) error {
-	err := cmp.Or(c.Enter(Pop), CheckNames(queue, partition, ""))
+	err := cmp.Or(c.Enter(Pop), CheckNames(queue, partition, ""), c.CheckQueues(queue))
 	if err == nil && !c.Parsed {
 		*q, err = readPop(q, defaults)
 	}
@@ -160,7 +181,7 @@ func readPop(q *wire.PopQuery, defaults wire.PopDefaults) (wire.PopQuery, error)
 // AdmitFetch is like AdmitPop for a fetch. It lowers the wait and the sizes to their limits.
 func (c *Call) AdmitFetch(req *wire.Fetch) error {
 	req.MaxWait = c.Wait(min(req.MaxWait, wire.FetchWaitMax))
-	switch err := c.Enter(Read); {
+	switch err := cmp.Or(c.Enter(Read), CheckQueuesOf(c, req.Entries, func(e *wire.FetchEntry) string { return e.Queue })); {
 	case err != nil, c.Parsed:
 		return err
 	case len(req.Entries) > wire.FetchEntriesMax:

@@ -22,6 +22,7 @@ func newMetrics(meter metric.Meter, l *List) *metrics {
 	readySlots := g.Int("queen.hotlist.ready", "", "Partitions that are ready to be claimed, counted per group.")
 	parked := g.Int("queen.hotlist.wheel", "", "Partitions that are parked until a later time, counted per group.")
 	checkedOut := g.Int("queen.hotlist.inflight", "", "Partitions that are checked out by a pop, counted per group.")
+	fairShares := g.Int("queen.hotlist.shares", "", "Fair shares that have messages, counted per group.")
 	oldest := g.Float("queen.hotlist.oldest_ready", "s", "Waiting time of the oldest ready partition of any active group.")
 	g.Observe(func(_ context.Context, o meters.Observer) {
 		c := l.snapshot()
@@ -30,6 +31,7 @@ func newMetrics(meter metric.Meter, l *List) *metrics {
 		o.Int(readySlots, int64(c.slots[ready]))
 		o.Int(parked, int64(c.slots[wheel]))
 		o.Int(checkedOut, int64(c.slots[inflight]))
+		o.Int(fairShares, int64(c.shares))
 		age, _ := l.Oldest()
 		o.Float(oldest, age.Seconds())
 	})
@@ -102,8 +104,8 @@ func (l *List) report(ctx context.Context) {
 
 // snapshot holds the current sizes of a List.
 type snapshot struct {
-	queues, rings, partitions int
-	slots                     [states]int
+	queues, rings, partitions, shares int
+	slots                             [states]int
 }
 
 func (l *List) snapshot() (c snapshot) {
@@ -114,6 +116,7 @@ func (l *List) snapshot() (c snapshot) {
 		q.mu.RUnlock()
 		for _, r := range q.appendRings(nil) {
 			c.rings++
+			c.shares += r.shareCount()
 			n := r.counts()
 			for st := ready; st < states; st++ {
 				c.slots[st] += n[st]

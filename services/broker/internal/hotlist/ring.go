@@ -120,6 +120,15 @@ func (r *ring) counts() [states]int {
 	return n
 }
 
+func (r *ring) shareCount() int {
+	r.set.mu.Lock()
+	defer r.set.mu.Unlock()
+	if r.set.shares == nil {
+		return 0
+	}
+	return len(r.set.shares.byName)
+}
+
 // busy reports whether any slot is not idle.
 func (r *ring) busy() bool {
 	n := r.counts()

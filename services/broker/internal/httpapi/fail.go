@@ -169,9 +169,12 @@ func (a *API) LogOutage(log func()) { a.outage.Do(log) }
 // logFailure logs 5xx responses as errors. During a database outage every request fails in the same
 // way, so those lines are rate-limited. Responses to suspended tenants are only counted.
 func (a *API) logFailure(ctx context.Context, method, route string, place func() []slog.Attr, f failure, err error) {
-	if f.code == codeSuspended {
+	switch f.code {
+	case codeSuspended:
 		a.metrics.suspended.Add(1)
 		return
+	case entry.CodeQueueNotAllowed:
+		a.metrics.outside.Add(1)
 	}
 	if f.status < http.StatusInternalServerError || errors.Is(err, errPanic) || f.code == wire.CodeEphemeralDisabled {
 		return

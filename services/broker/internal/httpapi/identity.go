@@ -45,6 +45,7 @@ type identity struct {
 	Roles         []string `json:"roles"`
 	Tenant        string   `json:"tenant"`
 	ExpiresAt     *string  `json:"expiresAt"`
+	Queues        []string `json:"queues,omitzero"` // nil for all
 	// ReadsInstallation reports whether the caller may use the read-only routes that cover all tenants.
 	ReadsInstallation bool `json:"readsInstallation"`
 
@@ -71,7 +72,7 @@ func (a *API) me(c *Exchange) error {
 	}
 	tenant, operator := caller.Tenant.String(), a.Gate.Authorize(caller, entry.Operate) == nil
 	id := identity{
-		Authenticated: a.Auth.Enabled(), Roles: caller.Roles.Names(), Tenant: tenant,
+		Authenticated: a.Auth.Enabled(), Roles: caller.Roles.Names(), Tenant: tenant, Queues: caller.Queues.Entries(),
 		ReadsInstallation: a.Gate.Authorize(caller, entry.ReadStatistics) == nil,
 
 		UserID: localName, Email: localName + "@localhost",

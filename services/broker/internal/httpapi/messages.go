@@ -19,18 +19,18 @@ import (
 )
 
 func (a *API) addMessageRoutes() {
-	a.Handle(http.MethodPost, PushPath, entry.Push, a.push)
+	a.Handle(http.MethodPost, PushPath, entry.Push, a.push).Finding(Named)
 	// Pops do not serve HEAD, which would lease messages without delivering them.
-	a.Add(http.MethodGet, PopPath, entry.Pop, a.popping(a.popDiscover)).Size = limits.Precharged
+	a.Add(http.MethodGet, PopPath, entry.Pop, a.popping(a.popDiscover)).Finding(AllQueues).Size = limits.Precharged
 	a.Add(http.MethodGet, PopPath+"/queue/:queue", entry.Pop, a.popping(a.popQueue)).Size = limits.Precharged
 	// A client that does not escape the slashes of a partition sends more segments.
 	a.Add(http.MethodGet, PopPath+"/queue/:queue/partition/*", entry.Pop, a.popping(a.popPartition)).Size = limits.Precharged
-	a.Handle(http.MethodPost, FetchPath, entry.Read, a.fetch).Size = limits.Precharged
-	a.Handle(http.MethodPost, AckPath, entry.Ack, a.ack)
-	a.Handle(http.MethodPost, AckPath+"/batch", entry.Ack, a.ackBatch)
-	a.Handle(http.MethodPost, "/api/v1/lease/:leaseId/extend", entry.Extend, a.extend)
-	a.Handle(http.MethodPost, "/api/v1/leases/check", entry.CheckLeases, a.checkLeases)
-	a.Handle(http.MethodPost, "/api/v1/leases/isolate", entry.Isolate, a.isolateLease)
+	a.Handle(http.MethodPost, FetchPath, entry.Read, a.fetch).Finding(Named).Size = limits.Precharged
+	a.Handle(http.MethodPost, AckPath, entry.Ack, a.ack).Finding(Named)
+	a.Handle(http.MethodPost, AckPath+"/batch", entry.Ack, a.ackBatch).Finding(Named)
+	a.Handle(http.MethodPost, "/api/v1/lease/:leaseId/extend", entry.Extend, a.extend).Finding(Named)
+	a.Handle(http.MethodPost, "/api/v1/leases/check", entry.CheckLeases, a.checkLeases).Finding(Named)
+	a.Handle(http.MethodPost, "/api/v1/leases/isolate", entry.Isolate, a.isolateLease).Finding(Named)
 }
 
 // push handles POST /api/v1/push.

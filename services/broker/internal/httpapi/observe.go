@@ -115,6 +115,7 @@ type metrics struct {
 	requests  atomic.Int64
 	pushed    atomic.Int64 // messages
 	suspended atomic.Int64 // requests of suspended tenants
+	outside   atomic.Int64 // requests outside the queues of their tokens
 }
 
 type labelKey struct {
@@ -139,6 +140,7 @@ func newMetrics(meter metric.Meter, memory *limits.Memory, server *listener.Serv
 	meters.Total(meter, "queen.http.stalled_responses", "", "Responses that were cut off because their client stopped reading while memory was short.", server.Stalled)
 	meters.Gauge(meter, "queen.http.fast_path_connections", "", "Connections that are served by the fast path.", server.FastConnections)
 	meters.Total(meter, "queen.tenant.rejections", "", "Requests that got 503 because their tenant is suspended.", m.suspended.Load)
+	meters.Total(meter, "queen.http.queue_rejections", "", "Requests that got 403 because their token is limited to other queues.", m.outside.Load)
 	return m
 }
 

@@ -4892,7 +4892,7 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
     Forbidden:
-      description: The token lacks the role or the tenant that the route needs.
+      description: The token lacks the role, the tenant or a queue that the request needs.
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Forbidden'}
@@ -5352,6 +5352,7 @@ components:
       required: [error, detail]
       properties:
         error: {const: Insufficient permissions}
+        code: {const: queue_not_allowed, description: 'The token is limited to some queues, and the request concerns another, or all.'}
         detail: {type: string, description: What the route needs.}
     EphemeralName: {type: string, minLength: 1, description: At most 512 bytes without control characters.}
     EphemeralOptions:
@@ -8298,6 +8299,7 @@ components:
         roles: {type: array, items: {type: string, enum: [admin, read-write, read-only, write-only]}}
         tenant: {type: string, format: uuid}
         expiresAt: {type: [string, "null"], description: When the token expires.}
+        queues: {type: array, items: {type: string}, description: 'The names and prefixes of the queues to which the token is limited. It is absent if the token has all.'}
         readsInstallation: {type: boolean, description: 'Whether the caller may read the routes that cover all tenants, such as `/api/v1/status`.'}
         user_id: {type: string}
         email: {type: string}

@@ -136,6 +136,13 @@ func TestDescriptionNamesTheRoutesOfTheRouter(t *testing.T) {
 	require.Equal(t, routed, slices.Compact(named)) // the actions on a partition share a route
 }
 
+func TestEveryRouteDeclaresHowItsQueuesAreFound(t *testing.T) {
+	t.Parallel()
+	for _, r := range setup(t).api.Routes() {
+		require.NotZero(t, r.Queues, "%s %s needs a call of Finding", r.Method, r.Path)
+	}
+}
+
 // These are project conventions that OpenAPI validation does not cover.
 func TestDescriptionIsComplete(t *testing.T) {
 	t.Parallel()

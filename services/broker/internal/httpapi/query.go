@@ -69,6 +69,10 @@ func WithQuery(names *wire.Names, h QueryHandler) Handler {
 		if err := p.Err(); err != nil {
 			return err
 		}
+		// An empty list would hide the mistake.
+		if queue := values.Get(wire.KindQueue); queue != "" && !c.Call.Queues.Has(queue) {
+			return c.Call.CheckQueues(queue)
+		}
 		c.Response().Before(func() { c.Warn(p.Warnings()) })
 		return h(c, p)
 	}

@@ -117,7 +117,7 @@ type Address struct {
 	Exists        bool // false if the partition id is not a UUID
 }
 
-// PathAddress returns the message in the path.
+// PathAddress returns the message in the path, if the caller may use its queue.
 func PathAddress(c *Exchange) (at Address, err error) {
 	if at.PartitionID, err = PathName(c, "partitionId", wire.KindPartitionID); err != nil {
 		return at, err
@@ -127,7 +127,7 @@ func PathAddress(c *Exchange) (at Address, err error) {
 	}
 	id, err := uuid.Parse(at.PartitionID)
 	at.Partition, at.Exists = id, err == nil
-	return at, nil
+	return at, c.Call.CheckIDs(c.Ctx(), id)
 }
 
 // UnwantedQuery returns an error text if a call without parameters has a query, and "" otherwise.

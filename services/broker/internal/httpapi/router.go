@@ -21,14 +21,15 @@ type Route struct {
 	Method, Path string
 	Operation    *entry.Operation
 	// Size says how large its responses can be.
-	Size limits.ResponseSize
+	Size   limits.ResponseSize
+	Queues QueueRule
 }
 
 type routeKey struct{ method, path string }
 
 // Add registers a route. Unless the path ends in a parameter, it is also served with a trailing slash.
 func (a *API) Add(method, path string, op *entry.Operation, h Handler) *Route {
-	return a.serve(method, &Route{Method: method, Path: path, Operation: op}, h)
+	return a.serve(method, &Route{Method: method, Path: path, Operation: op, Queues: impliedRule(path, op)}, h)
 }
 
 // AddRead is like Add for a GET without side effects, and also serves HEAD.
@@ -99,6 +100,8 @@ func (a *API) guard(c *Exchange, r *Route) (err error) {
 	switch c.Call.Caller, err = a.identify(c.Request(), op); {
 	case err != nil:
 		return err
+	case r != nil && c.Call.Queues != nil:
+		return cmp.Or(c.Call.Enter(op), c.applyQueueRule(r))
 	case r != nil:
 		return c.Call.Enter(op)
 	case c.Get(echo.ContextKeyHeaderAllow) != nil && !hasExtraSegments(c):

@@ -139,7 +139,7 @@ func (f popFake) Begin(ctx context.Context, req deliver.Request) (*deliver.Resul
 func (f ackFake) Ack(_ context.Context, _ uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error) {
 	return f.ack(req), f.ackErr
 }
-func (f ackFake) Extend(_ context.Context, _ uuid.UUID, lease string, seconds int) (wire.ExtendResult, error) {
+func (f ackFake) Extend(_ context.Context, _ uuid.UUID, lease string, seconds int, _ settle.CursorCheck) (wire.ExtendResult, error) {
 	return f.extend(lease, seconds)
 }
 func (f txFake) Run(_ context.Context, _ uuid.UUID, _ string, req wire.TxRequest) (wire.TxResponse, error) {

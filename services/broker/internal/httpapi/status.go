@@ -78,7 +78,7 @@ func classify(err error) failure {
 	case denied != nil && denied.Kind == auth.Unavailable:
 		return failure{status: http.StatusServiceUnavailable, text: denied.Text, code: "jwks_unavailable", detail: denied.Detail}
 	case errors.As(err, &forbidden):
-		return failure{status: http.StatusForbidden, text: forbidden.Error(), detail: forbidden.Detail}
+		return failure{status: http.StatusForbidden, text: forbidden.Error(), code: forbidden.Code, detail: forbidden.Detail}
 
 	case store.Suspended(err): // in the same form on every route
 		return failure{status: http.StatusServiceUnavailable, text: dbcall.ErrorText(err), code: codeSuspended, detail: dbcall.Detail(err)}

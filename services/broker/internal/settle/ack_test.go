@@ -462,7 +462,7 @@ func TestOverloadChangesNothing(t *testing.T) {
 	_, err := b.svc.Ack(t.Context(), tenant, wire.AckRequest{Items: []wire.AckItem{item("a", pid1, wire.AckCompleted, "w")}})
 	require.ErrorIs(t, err, settle.ErrOverloaded)
 	require.Empty(t, b.store.calls)
-	_, err = b.svc.Extend(t.Context(), tenant, "w", 1)
+	_, err = b.svc.Extend(t.Context(), tenant, "w", 1, nil)
 	require.ErrorIs(t, err, settle.ErrOverloaded)
 }
 
@@ -473,7 +473,7 @@ func TestExtend(t *testing.T) {
 		b.store.leases = map[string][]store.CursorKey{"w": {{PartitionID: pid1, Group: "g"}}}
 		b.store.renewed, b.store.expires = 1, "2026-03-01T08:00:00.000123Z"
 		for range 2 {
-			res, err := b.svc.Extend(t.Context(), tenant, "w", 30)
+			res, err := b.svc.Extend(t.Context(), tenant, "w", 30, nil)
 			require.NoError(t, err)
 			require.Equal(t, wire.ExtendResult{LeaseID: "w", Renewed: 1, ExpiresAt: "2026-03-01T08:00:00.000123Z"}, res)
 			require.Equal(t, []any{"w", 30, b.store.leases["w"]}, b.store.renewal)
@@ -488,13 +488,13 @@ func TestALeaseOfThisBrokerIsNotSearched(t *testing.T) {
 	b.delivered(pid1, "w", 7, "a")
 	b.delivered(pid2, "w", 7, "b")
 	b.store.renewed = 2
-	_, err := b.svc.Extend(t.Context(), tenant, "w", 30)
+	_, err := b.svc.Extend(t.Context(), tenant, "w", 30, nil)
 	require.NoError(t, err)
 	require.Equal(t, []any{"w", 30, []store.CursorKey{{PartitionID: pid1, Group: "g"}, {PartitionID: pid2, Group: "g"}}}, b.store.renewal)
 	require.Empty(t, b.store.searched)
 
 	b.ack(t, item("a", pid1, wire.AckCompleted, "w"))
-	_, err = b.svc.Extend(t.Context(), tenant, "w", 30)
+	_, err = b.svc.Extend(t.Context(), tenant, "w", 30, nil)
 	require.NoError(t, err)
 	require.Equal(t, []any{"w", 30, []store.CursorKey{{PartitionID: pid2, Group: "g"}}}, b.store.renewal)
 }
@@ -503,7 +503,7 @@ func TestAnUnknownLeaseRenewsNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { // a search must start within MaxWait
 		b := setup(t)
-		res, err := b.svc.Extend(t.Context(), tenant, "w", 30)
+		res, err := b.svc.Extend(t.Context(), tenant, "w", 30, nil)
 		require.NoError(t, err)
 		require.Equal(t, wire.ExtendResult{LeaseID: "w"}, res)
 		require.Nil(t, b.store.renewal)
@@ -521,7 +521,7 @@ func TestUnknownLeasesAreSearchedTogether(t *testing.T) {
 		var wg sync.WaitGroup
 		ask := func(id string) {
 			wg.Go(func() {
-				_, err := b.svc.Extend(context.Background(), tenant, id, 30)
+				_, err := b.svc.Extend(context.Background(), tenant, id, 30, nil)
 				if err != nil {
 					t.Error(err)
 				}
@@ -537,7 +537,7 @@ func TestUnknownLeasesAreSearchedTogether(t *testing.T) {
 
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		_, err := b.svc.Extend(ctx, tenant, "d", 30)
+		_, err := b.svc.Extend(ctx, tenant, "d", 30, nil)
 		require.ErrorIs(t, err, context.Canceled)
 		time.Sleep(time.Second) // let the search end
 	})
@@ -549,7 +549,7 @@ func TestExtendFailsWithItsCause(t *testing.T) {
 		b := setup(t)
 		b.delivered(pid1, "w", 7, "a")
 		b.store.renewErr = fmt.Errorf("renew lease: %w", pgdb.ErrPool)
-		_, err := b.svc.Extend(t.Context(), tenant, "w", 30)
+		_, err := b.svc.Extend(t.Context(), tenant, "w", 30, nil)
 		require.ErrorIs(t, err, pgdb.ErrPool)
 	})
 }
@@ -560,9 +560,9 @@ func TestRenewalWaitsForASearchUpToMaxWait(t *testing.T) {
 		b, end := setup(t), make(chan struct{})
 		b.store.onSearch = func() { <-end }
 		first := make(chan error)
-		go func() { _, err := b.svc.Extend(t.Context(), tenant, "one", 30); first <- err }()
+		go func() { _, err := b.svc.Extend(t.Context(), tenant, "one", 30, nil); first <- err }()
 		synctest.Wait()
-		_, err := b.svc.Extend(t.Context(), tenant, "other", 30)
+		_, err := b.svc.Extend(t.Context(), tenant, "other", 30, nil)
 		require.ErrorIs(t, err, settle.ErrOverloaded)
 		close(end)
 		require.NoError(t, <-first, "a renewal waits for a search that has started")

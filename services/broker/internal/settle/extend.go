@@ -13,16 +13,19 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
+// CursorCheck reports whether the cursors of a lease may be renewed. A nil one allows all.
+type CursorCheck func(at []store.CursorKey) bool
+
 // Extend renews every live lease of the tenant with the given id. The registry knows the cursors of
 // leases that this broker has granted or renewed. Any other lease is searched for in the database once.
-func (s *Service) Extend(ctx context.Context, tenant uuid.UUID, leaseID string, seconds int) (wire.ExtendResult, error) {
+func (s *Service) Extend(ctx context.Context, tenant uuid.UUID, leaseID string, seconds int, check CursorCheck) (wire.ExtendResult, error) {
 	res := wire.ExtendResult{LeaseID: leaseID}
 	deadline := time.Now().Add(s.deadline)
 	at, err := s.cursors(ctx, leaseID)
 	if err == nil {
 		at, err = s.ownCursors(ctx, tenant, at)
 	}
-	if err != nil || len(at) == 0 {
+	if err != nil || len(at) == 0 || check != nil && !check(at) {
 		return res, err
 	}
 	began := time.Now()

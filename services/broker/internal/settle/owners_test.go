@@ -51,7 +51,7 @@ func TestForeignPartitionsReachNoPath(t *testing.T) {
 	require.Empty(t, b.store.full)
 
 	b.store.renewed = 1
-	extended, err := b.svc.Extend(t.Context(), tenant, "theirs", 60)
+	extended, err := b.svc.Extend(t.Context(), tenant, "theirs", 60, nil)
 	require.NoError(t, err)
 	require.Equal(t, wire.ExtendResult{LeaseID: "theirs"}, extended)
 	require.Nil(t, b.store.renewal)
@@ -92,7 +92,7 @@ func TestFailedOwnershipCheckIsAnOutage(t *testing.T) {
 			results, err := b.svc.Ack(t.Context(), tenant, wire.AckRequest{Items: []wire.AckItem{item("a", pid1, wire.AckCompleted, "w")}})
 			require.ErrorIs(t, err, settle.ErrUnavailable)
 			require.False(t, results[0].Success)
-			_, err = b.svc.Extend(t.Context(), tenant, "w", 60)
+			_, err = b.svc.Extend(t.Context(), tenant, "w", 60, nil)
 			require.ErrorIs(t, err, cause)
 			require.Empty(t, b.store.full)
 			require.Nil(t, b.store.renewal)

@@ -39,7 +39,7 @@ type Transactor interface {
 
 // Register adds the route.
 func (a *Routes) Register() {
-	a.Handle(http.MethodPost, "/api/v1/transaction", entry.Transact, a.transaction)
+	a.Handle(http.MethodPost, "/api/v1/transaction", entry.Transact, a.transaction).Finding(httpapi.Named)
 }
 
 // transaction handles POST /api/v1/transaction. Its rejections use the same body format as its

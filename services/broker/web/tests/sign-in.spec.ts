@@ -28,6 +28,22 @@ test("a token lasts for the tab and is stored nowhere else", async ({ page, cont
   await expect(signInTitle(page)).toBeVisible();
 });
 
+test("a token for some queues opens every view and sees no other queue", async ({ page }) => {
+  const [mine, other] = [unique("mine"), unique("other")];
+  for (const queue of [mine, other]) await api.deadLetter(queue, "ann", "billing", "card declined");
+  await api.refreshStats();
+  await page.goto(`${stack().secureUrl}/#/queues`);
+  await signIn(page, token("admin", { queues: [mine] }));
+  await expect(page.getByText("some queues only")).toBeVisible();
+  await expect(page.getByRole("link", { name: mine })).toBeVisible();
+  for (const link of await navigation(page).getByRole("link").all()) {
+    await link.click();
+    await expect(link).toHaveAttribute("aria-current", "page");
+    await expect(page.getByText("Loading")).toHaveCount(0);
+    await expect(page.getByText(other)).toHaveCount(0);
+  }
+});
+
 test("a read-only token sees the data and no action that changes it", async ({ page, context }) => {
   const queue = unique("orders");
   await api.deadLetter(queue, "ann", "billing", "card declined");

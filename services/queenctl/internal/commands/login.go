@@ -62,7 +62,12 @@ It goes to the keychain of the operating system or, if there is none, into the c
 		if !identity.Authenticated {
 			a.out.Warnf("the broker has authentication off, so it did not check the token")
 		}
-		return a.out.Result(identity, "Stored the token in context %q. Its roles: %s.", c.Name, cmp.Or(strings.Join(identity.Roles, ", "), "none"))
+		list := func(names []string) string { return cmp.Or(strings.Join(names, ", "), "none") }
+		limit := ""
+		if identity.Queues != nil {
+			limit = " Its queues: " + list(identity.Queues) + "."
+		}
+		return a.out.Result(identity, "Stored the token in context %q. Its roles: %s.%s", c.Name, list(identity.Roles), limit)
 	})
 }
 
@@ -73,6 +78,7 @@ type loginResult struct {
 	Subject       *string  `json:"subject"`
 	Roles         []string `json:"roles"`
 	Tenant        string   `json:"tenant"`
+	Queues        []string `json:"queues,omitzero"` // nil for all
 	ExpiresAt     *string  `json:"expiresAt"`
 }
 

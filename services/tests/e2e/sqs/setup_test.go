@@ -30,6 +30,8 @@ type accessKey struct {
 	Secret string `json:"secretAccessKey"`
 	Role   string `json:"role"`
 	Tenant string `json:"tenant,omitempty"`
+	// Queues is a pointer, so that keys can be compared.
+	Queues *[]string `json:"queues,omitempty"`
 }
 
 // Retrieve makes the key a provider of credentials, so that the SDK looks for no others.

@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -66,6 +67,15 @@ func (c *Client) WithSubject(tenant, subject string) *Client {
 	})
 }
 
+// QueuesClaim is the setting, besides TenancyByClaim, of a broker that limits the clients of Client.WithQueues.
+const QueuesClaim = "JWT_QUEUES_CLAIM=queues"
+
+// WithQueues returns a client that sends an admin token for some queues of a tenant.
+func (c *Client) WithQueues(tenant string, queues ...string) *Client {
+	list, _ := json.Marshal(append([]string{}, queues...)) // strings always encode
+	return c.WithBearer(signedToken(tenant, `"queues":`+string(list)+","))
+}
+
 // WithBearer returns a client that sends the given token.
 func (c *Client) WithBearer(token string) *Client {
 	return c.with(func(string) (name, value string) { return "Authorization", "Bearer " + token })
@@ -106,8 +116,13 @@ func adminToken(tenant, subject string) string {
 	if subject != "" {
 		subject = fmt.Sprintf(`"sub":%q,`, subject)
 	}
+	return signedToken(tenant, subject)
+}
+
+// signedToken returns an admin token with further claims, which end in a comma.
+func signedToken(tenant, more string) string {
 	encode := base64.RawURLEncoding.EncodeToString
-	claims := fmt.Appendf(nil, `{%s"role":"admin","tenant":%q,"exp":%d}`, subject, tenant, time.Now().Add(24*time.Hour).Unix())
+	claims := fmt.Appendf(nil, `{%s"role":"admin","tenant":%q,"exp":%d}`, more, tenant, time.Now().Add(24*time.Hour).Unix())
 	signed := encode([]byte(`{"alg":"HS256","typ":"JWT"}`)) + "." + encode(claims)
 	mac := hmac.New(sha256.New, []byte(tokenSecret))
 	mac.Write([]byte(signed))

@@ -65,6 +65,9 @@ func (s *Service) DeleteDeadLetter(ctx context.Context, call *entry.Call, id str
 	if err != nil {
 		return 0, entry.Invalid("id: the id of a dead letter is a UUID")
 	}
+	if err := call.CheckIDs(ctx, parsed); err != nil {
+		return 0, err
+	}
 	return entry.InSlot(ctx, s.deps.Slots, "dlq delete", func(ctx context.Context) (int64, error) {
 		return s.deps.DeadLetters.DLQDeleteByID(ctx, call.Tenant, parsed)
 	})
@@ -148,6 +151,9 @@ func (s *Service) replay(
 	if err != nil {
 		return out, ErrNoDeadLetter
 	}
+	if err := call.CheckIDs(ctx, id); err != nil {
+		return out, err
+	}
 	if err := call.Response.BeginRendering(ctx, entry.Replay.Name, limits.Bulky); err != nil { // it loads a whole dead letter
 		return out, err
 	}
@@ -163,6 +169,9 @@ func (s *Service) replay(
 	}
 	out.Tenant, out.ProducerSub = call.Tenant, call.Subject
 	out.Queue, out.Partition = cmp.Or(to.Queue, out.Letter.Queue), cmp.Or(to.Partition, out.Letter.Partition)
+	if err := call.CheckQueues(out.Queue); err != nil {
+		return out, err
+	}
 	if out.OnlyGroup = to.OnlyGroup; out.OnlyGroup && (out.Queue != out.Letter.Queue || out.Partition != out.Letter.Partition) {
 		return out, entry.Invalid("bad body: onlyGroup replays into the dead letter's own partition; leave out queue and partition, or onlyGroup")
 	}
@@ -192,7 +201,7 @@ func (s *Service) Redrive(ctx context.Context, call *entry.Call, req Redrive) (s
 		Queue: req.Queue, ConsumerGroup: req.ConsumerGroup, Partition: req.Partition, From: req.From, To: req.To,
 		ErrorContains: req.ErrorContains, Cause: req.Cause,
 	}}
-	if err := cmp.Or(enterFilter(call, entry.Replay, &f.DLQFilter), wire.CheckName(wire.KindQueue, f.ToQueue)); err != nil {
+	if err := cmp.Or(enterFilter(call, entry.Replay, &f.DLQFilter), wire.CheckName(wire.KindQueue, f.ToQueue), call.CheckQueues(f.ToQueue)); err != nil {
 		return settle.Redriven{}, err
 	}
 	if req.OnlyGroup && f.ToQueue != f.Queue {

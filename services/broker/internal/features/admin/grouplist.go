@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -68,6 +69,7 @@ func (l *GroupList) Reset() { l.recent.Reset() }
 
 // GroupQuery selects a page. Empty values do not filter.
 type GroupQuery struct {
+	Allowed  *entry.QueueList
 	Queue    string
 	Group    string
 	Contains string // text in the group's name, in any letter case
@@ -102,7 +104,7 @@ func (l *GroupList) Page(ctx context.Context, tenant uuid.UUID, q GroupQuery) (G
 	}
 	contains := strings.ToLower(q.Contains)
 	for _, g := range s.Value {
-		if q.Group != "" && g.Name != q.Group || !strings.Contains(strings.ToLower(g.Name), contains) {
+		if !q.Allowed.Has(g.Queue) || q.Group != "" && g.Name != q.Group || !strings.Contains(strings.ToLower(g.Name), contains) {
 			continue
 		}
 		page.States[g.State]++

@@ -63,7 +63,7 @@ func (a *Routes) Register() {
 	a.addDefaultsRoutes()
 	a.addModeRoutes()
 	a.addInternalRoutes()
-	a.Handle(http.MethodPost, "/api/v1/configure", entry.Configure, a.configure)
+	a.Handle(http.MethodPost, "/api/v1/configure", entry.Configure, a.configure).Finding(httpapi.Named)
 	a.Add(http.MethodDelete, "/api/v1/resources/queues/:queue", entry.Delete, httpapi.RejectingQuery(httpapi.RejectingBody(a.deleteQueue)))
 	a.Add(http.MethodPost, "/api/v1/resources/queues/:queue/purge", entry.Purge, httpapi.RejectingQuery(a.purgeQueue))
 }
@@ -114,7 +114,7 @@ func (a *Routes) purgeQueue(c *httpapi.Exchange) error {
 }
 
 func (a *Routes) addInternalRoutes() {
-	a.Handle(http.MethodPost, "/internal/api/notify", entry.Notify, a.notify)
+	a.Handle(http.MethodPost, "/internal/api/notify", entry.Notify, a.notify).Finding(httpapi.Named)
 	a.Read("/internal/api/shared-state/stats", entry.Operate, a.meshStats)
 	a.Read("/internal/api/inter-instance/stats", entry.Operate, a.meshStats)
 }
@@ -124,6 +124,9 @@ func (a *Routes) addInternalRoutes() {
 func (a *Routes) notify(c *httpapi.Exchange) error {
 	n, err := httpapi.Parse(c, wire.ReadNotify)
 	if err != nil {
+		return err
+	}
+	if err := c.Call.CheckQueues(n.Queue); err != nil {
 		return err
 	}
 	a.Notify(c.Call.Tenant, n.Queue, n.Partition)

@@ -28,14 +28,14 @@ const (
 )
 
 func (a *Routes) addDeadLetterRoutes() {
-	a.ReadWith("/api/v1/dlq", entry.Read, dlqNames("limit", "offset", "after"), a.listDeadLetters).Size = limits.Bulky
-	a.ReadWith("/api/v1/dlq/summary", entry.Read, dlqNames("limit"), a.summariseDeadLetters)
-	a.Add(http.MethodDelete, "/api/v1/dlq", entry.Purge, httpapi.RejectingBody(httpapi.WithQuery(dlqNames("dryRun").Strict(), a.purgeDeadLetters)))
-	a.Add(http.MethodDelete, "/api/v1/dlq/:id", entry.DeleteItem, httpapi.RejectingQuery(httpapi.RejectingBody(a.deleteDeadLetter)))
-	a.Add(http.MethodDelete, "/api/v1/messages/:partitionId/:transactionId", entry.DeleteItem, httpapi.RejectingQuery(httpapi.RejectingBody(a.deleteDeadLetters)))
-	a.Add(http.MethodPost, "/api/v1/messages/:partitionId/:transactionId/retry", entry.Replay, httpapi.RejectingQuery(a.retryDeadLetter))
-	a.Add(http.MethodPost, "/api/v1/dlq/redrive", entry.Replay, httpapi.RejectingQuery(a.redrive))
-	a.Add(http.MethodPost, "/api/v1/dlq/:id/replay", entry.Replay, httpapi.RejectingQuery(a.replayDeadLetter))
+	a.ReadWith("/api/v1/dlq", entry.Read, dlqNames("limit", "offset", "after"), a.listDeadLetters).Finding(httpapi.Listed).Size = limits.Bulky
+	a.ReadWith("/api/v1/dlq/summary", entry.Read, dlqNames("limit"), a.summariseDeadLetters).Finding(httpapi.Listed)
+	a.Add(http.MethodDelete, "/api/v1/dlq", entry.Purge, httpapi.RejectingBody(httpapi.WithQuery(dlqNames("dryRun").Strict(), a.purgeDeadLetters))).Finding(httpapi.Named)
+	a.Add(http.MethodDelete, "/api/v1/dlq/:id", entry.DeleteItem, httpapi.RejectingQuery(httpapi.RejectingBody(a.deleteDeadLetter))).Finding(httpapi.Named)
+	a.Add(http.MethodDelete, "/api/v1/messages/:partitionId/:transactionId", entry.DeleteItem, httpapi.RejectingQuery(httpapi.RejectingBody(a.deleteDeadLetters))).Finding(httpapi.Named)
+	a.Add(http.MethodPost, "/api/v1/messages/:partitionId/:transactionId/retry", entry.Replay, httpapi.RejectingQuery(a.retryDeadLetter)).Finding(httpapi.Named)
+	a.Add(http.MethodPost, "/api/v1/dlq/redrive", entry.Replay, httpapi.RejectingQuery(a.redrive)).Finding(httpapi.Named)
+	a.Add(http.MethodPost, "/api/v1/dlq/:id/replay", entry.Replay, httpapi.RejectingQuery(a.replayDeadLetter)).Finding(httpapi.Named)
 }
 
 // listDeadLetters handles GET /api/v1/dlq.

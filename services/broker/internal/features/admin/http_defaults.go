@@ -12,11 +12,11 @@ import (
 
 func (a *Routes) addDefaultsRoutes() {
 	const path = "/api/v1/queue-defaults"
-	a.Read(path, entry.Read, func(c *httpapi.Exchange) error { return c.Result(a.Admin.QueueDefaults(c.Ctx(), c.Call)) })
-	a.Add(http.MethodPut, path, entry.Configure, httpapi.RejectingQuery(a.putDefaults))
+	a.Read(path, entry.Read, func(c *httpapi.Exchange) error { return c.Result(a.Admin.QueueDefaults(c.Ctx(), c.Call)) }).Finding(httpapi.NoQueues)
+	a.Add(http.MethodPut, path, entry.Configure, httpapi.RejectingQuery(a.putDefaults)).Finding(httpapi.AllQueues)
 	a.Add(http.MethodDelete, path, entry.Configure, httpapi.RejectingQuery(httpapi.RejectingBody(func(c *httpapi.Exchange) error {
 		return c.Result(a.Admin.SetQueueDefaults(c.Ctx(), c.Call, nil))
-	})))
+	}))).Finding(httpapi.AllQueues)
 }
 
 // putDefaults handles PUT /api/v1/queue-defaults.

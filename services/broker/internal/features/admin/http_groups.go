@@ -23,14 +23,14 @@ const (
 
 func (a *Routes) addGroupRoutes() {
 	const root = "/api/v1/consumer-groups"
-	a.Read(root, entry.Read, a.listGroups)
-	a.ReadWith(root+"/lagging", entry.Read, wire.NewNames("minLagSeconds", "limit"), a.laggingPartitions)
-	a.ReadWith(root+"/:group", entry.Read, wire.NewNames("queue", "after", "limit"), a.groupDetails)
-	a.ReadWith("/api/v1/resources/consumer-groups", entry.Read, wire.NewNames("name", "queue", wire.KindGroup, "state", "sort", "limit", "after"), a.groupPage)
+	a.Read(root, entry.Read, a.listGroups).Finding(httpapi.Listed)
+	a.ReadWith(root+"/lagging", entry.Read, wire.NewNames("minLagSeconds", "limit"), a.laggingPartitions).Finding(httpapi.Listed)
+	a.ReadWith(root+"/:group", entry.Read, wire.NewNames("queue", "after", "limit"), a.groupDetails).Finding(httpapi.Listed)
+	a.ReadWith("/api/v1/resources/consumer-groups", entry.Read, wire.NewNames("name", "queue", wire.KindGroup, "state", "sort", "limit", "after"), a.groupPage).Finding(httpapi.Named)
 	a.ReadWith(root+"/:group/queues/:queue/cursors", entry.Read, wire.NewNames("state", "sort", "limit", "after"), a.cursorPage)
 	deletion := wire.NewNames("deleteMetadata").Strict()
-	a.Add(http.MethodDelete, root+"/:group", entry.Delete, httpapi.RejectingBody(httpapi.WithQuery(deletion, a.deleteGroup)))
-	a.Handle(http.MethodPost, root+"/:group/subscription", entry.ControlGroup, a.subscribe)
+	a.Add(http.MethodDelete, root+"/:group", entry.Delete, httpapi.RejectingBody(httpapi.WithQuery(deletion, a.deleteGroup))).Finding(httpapi.AllQueues)
+	a.Handle(http.MethodPost, root+"/:group/subscription", entry.ControlGroup, a.subscribe).Finding(httpapi.AllQueues)
 	a.Add(http.MethodDelete, root+"/:group/queues/:queue", entry.Delete, httpapi.RejectingBody(httpapi.WithQuery(deletion, a.deleteGroupOfQueue)))
 }
 
@@ -124,7 +124,7 @@ func (a *Routes) groupPage(c *httpapi.Exchange, p *wire.Fields) error {
 	q := GroupQuery{
 		Queue: p.Name("queue", wire.KindQueue), Group: p.Name(wire.KindGroup, wire.KindGroup), Contains: httpapi.NameFilter(p),
 		State: p.Word("state", GroupStates...), Sort: p.Word("sort", GroupSorts...),
-		Limit: p.Limit("limit", httpapi.PageDefault, 1, httpapi.PageLimitMax),
+		Limit: p.Limit("limit", httpapi.PageDefault, 1, httpapi.PageLimitMax), Allowed: c.Call.Queues,
 	}
 	if token := p.Text("after"); token != "" {
 		if q.After = ParseGroupToken(token); q.After == nil {

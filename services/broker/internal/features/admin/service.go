@@ -81,7 +81,7 @@ func enter(call *entry.Call, op *entry.Operation, at Scope) (store.Scope, error)
 	if invalid == nil && at.Group != "" {
 		call.Note(slog.String(logging.KeyGroup, at.Group))
 	}
-	return store.Scope{Tenant: call.Tenant, Queue: at.Queue, Group: at.Group, Partition: at.Partition}, cmp.Or(denied, invalid)
+	return store.Scope{Tenant: call.Tenant, Queue: at.Queue, Group: at.Group, Partition: at.Partition}, cmp.Or(denied, invalid, call.CheckQueues(at.Queue))
 }
 
 // enterGroup is like enter for an operation that needs a group.

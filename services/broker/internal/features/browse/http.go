@@ -54,12 +54,12 @@ func (a *Routes) Register() {
 	filters := func(more string) *wire.Names {
 		return wire.NewNames("queue", "partition", "namespace", "ns", "task", "status", "from", "to", "limit", more, "after", "contains", "header")
 	}
-	a.ReadWith("/api/v1/messages", entry.Read, filters("offset").Ignoring("consumerGroup"), a.listMessages).Size = limits.Bulky
-	a.ReadWith("/api/v1/messages/search", entry.Read, filters("transactionId"), a.searchMessages).Size = limits.Bulky
-	a.ReadWith("/api/v1/partitions/messages", entry.Read, wire.NewNames("queue", "partition", "start", "limit", "contains", "header"), a.listPartitionMessages).Size = limits.Bulky
-	a.ReadWith("/api/v1/partitions/messages/:offset", entry.Read, wire.NewNames("queue", "partition"), a.getPartitionMessage).Size = limits.Bulky
-	a.Read("/api/v1/messages/:partitionId/:transactionId", entry.Read, a.getMessage).Size = limits.Bulky
-	a.ReadWith("/api/v1/resources/partitions", entry.Read, wire.NewNames("name", "contains", "queue", "limit", "after"), a.partitionPage)
+	a.ReadWith("/api/v1/messages", entry.Read, filters("offset").Ignoring("consumerGroup"), a.listMessages).Finding(httpapi.Listed).Size = limits.Bulky
+	a.ReadWith("/api/v1/messages/search", entry.Read, filters("transactionId"), a.searchMessages).Finding(httpapi.Listed).Size = limits.Bulky
+	a.ReadWith("/api/v1/partitions/messages", entry.Read, wire.NewNames("queue", "partition", "start", "limit", "contains", "header"), a.listPartitionMessages).Finding(httpapi.Named).Size = limits.Bulky
+	a.ReadWith("/api/v1/partitions/messages/:offset", entry.Read, wire.NewNames("queue", "partition"), a.getPartitionMessage).Finding(httpapi.Named).Size = limits.Bulky
+	a.Read("/api/v1/messages/:partitionId/:transactionId", entry.Read, a.getMessage).Finding(httpapi.Named).Size = limits.Bulky
+	a.ReadWith("/api/v1/resources/partitions", entry.Read, wire.NewNames("name", "contains", "queue", "limit", "after"), a.partitionPage).Finding(httpapi.Listed)
 	a.addTraceRoutes()
 }
 
@@ -120,7 +120,9 @@ func partitionRange(c *httpapi.Exchange, p *wire.Fields) store.PartitionRange {
 			p.Reject(required, "is required")
 		}
 	}
-	return store.PartitionRange{Tenant: c.Call.Tenant, Queue: p.Name("queue", wire.KindQueue), Partition: p.Name("partition", wire.KindPartition)}
+	queue := p.Name("queue", wire.KindQueue)
+	p.Fail(c.Call.CheckQueues(queue))
+	return store.PartitionRange{Tenant: c.Call.Tenant, Queue: queue, Partition: p.Name("partition", wire.KindPartition)}
 }
 
 func messageFilter(c *httpapi.Exchange, p *wire.Fields) store.MessageFilter {

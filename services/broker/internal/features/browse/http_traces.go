@@ -34,11 +34,11 @@ const (
 const kindTraceName = "traceName"
 
 func (a *Routes) addTraceRoutes() {
-	a.Handle(http.MethodPost, "/api/v1/traces", entry.WriteTrace, a.recordTrace)
+	a.Handle(http.MethodPost, "/api/v1/traces", entry.WriteTrace, a.recordTrace).Finding(httpapi.Named)
 	paged := wire.NewNames("limit", "offset", "after")
-	a.ReadWith("/api/v1/traces/names", entry.Read, paged, a.traceNames)
-	a.ReadWith("/api/v1/traces/by-name/:traceName", entry.Read, paged, a.tracesByName).Size = limits.Bulky
-	a.ReadWith("/api/v1/traces/:partitionId/:transactionId", entry.Read, wire.NewNames("limit", "after"), a.messageTraces).Size = limits.Bulky
+	a.ReadWith("/api/v1/traces/names", entry.Read, paged, a.traceNames).Finding(httpapi.Listed)
+	a.ReadWith("/api/v1/traces/by-name/:traceName", entry.Read, paged, a.tracesByName).Finding(httpapi.Listed).Size = limits.Bulky
+	a.ReadWith("/api/v1/traces/:partitionId/:transactionId", entry.Read, wire.NewNames("limit", "after"), a.messageTraces).Finding(httpapi.Named).Size = limits.Bulky
 }
 
 // recordTrace handles POST /api/v1/traces.
@@ -47,8 +47,12 @@ func (a *Routes) recordTrace(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	if _, err := queues.ParsePartitionID(t.PartitionID); err != nil {
+	partition, err := queues.ParsePartitionID(t.PartitionID)
+	if err != nil {
 		return entry.Invalid("bad body: partitionId: the UUID that a popped message carries is needed")
+	}
+	if err := c.Call.CheckIDs(c.Ctx(), partition); err != nil {
+		return err
 	}
 	doc, err := a.Gate.Slots.Run(c.Ctx(), "trace", entry.ErrNotFound, func(ctx context.Context) (store.RawJSON, error) {
 		return a.Traces.RecordTrace(ctx, store.Trace{

@@ -43,13 +43,13 @@ var (
 // Register adds the routes.
 func (a *Routes) Register() {
 	const root = httpapi.EphemeralPath
-	a.Handle(http.MethodPost, root+"/push", entry.PushEphemeral, withEphemeralCode(a.ephemeralPush))
-	a.Add(http.MethodGet, root+"/pop", entry.Pop, withEphemeralCode(a.ephemeralPop)).Size = limits.Precharged
-	a.Handle(http.MethodPost, root+"/ack", entry.AckEphemeral, withEphemeralCode(a.ephemeralAck))
-	a.Handle(http.MethodPost, root+"/configure", entry.Configure, withEphemeralCode(a.ephemeralConfigure))
-	a.Add(http.MethodPost, root+"/reset", entry.ClearEphemeral, withEphemeralCode(httpapi.RejectingQuery(a.ephemeralReset)))
+	a.Handle(http.MethodPost, root+"/push", entry.PushEphemeral, withEphemeralCode(a.ephemeralPush)).Finding(httpapi.Named)
+	a.Add(http.MethodGet, root+"/pop", entry.Pop, withEphemeralCode(a.ephemeralPop)).Finding(httpapi.Named).Size = limits.Precharged
+	a.Handle(http.MethodPost, root+"/ack", entry.AckEphemeral, withEphemeralCode(a.ephemeralAck)).Finding(httpapi.Named)
+	a.Handle(http.MethodPost, root+"/configure", entry.Configure, withEphemeralCode(a.ephemeralConfigure)).Finding(httpapi.Named)
+	a.Add(http.MethodPost, root+"/reset", entry.ClearEphemeral, withEphemeralCode(httpapi.RejectingQuery(a.ephemeralReset))).Finding(httpapi.Named)
 	a.Add(http.MethodDelete, root+"/queue/:queue", entry.ClearEphemeral, withEphemeralCode(httpapi.RejectingQuery(httpapi.RejectingBody(a.ephemeralDelete))))
-	a.AddRead(root+"/queues", entry.Read, withEphemeralCode(httpapi.WithQuery(ephemeralListNames, a.ephemeralList))).Size = limits.Medium
+	a.AddRead(root+"/queues", entry.Read, withEphemeralCode(httpapi.WithQuery(ephemeralListNames, a.ephemeralList))).Finding(httpapi.Named).Size = limits.Medium
 	a.AddRead(root+"/queues/:queue/depth", entry.Read, withEphemeralCode(httpapi.WithQuery(ephemeralDepthNames, a.ephemeralDepth))).Size = limits.Medium
 	a.Read("/api/v1/system/ephemeral", entry.Operate, a.ephemeralStatus)
 	a.Handle(http.MethodPost, "/api/v1/system/ephemeral", entry.Operate, a.ephemeralSwitch)
@@ -87,6 +87,9 @@ func (a *Routes) ephemeralPush(c *httpapi.Exchange) error {
 		return err
 	}
 	c.Call.Request.Shrink(len(push.Payloads))
+	if err := c.Call.CheckQueues(push.Queue); err != nil {
+		return err
+	}
 	if err := a.Ephemeral.Push(c.Ctx(), ephemeralCaller(c), push); err != nil {
 		return err
 	}
@@ -105,6 +108,9 @@ func (a *Routes) ephemeralAck(c *httpapi.Exchange) error {
 	}
 	c.Warn(warnings)
 	c.Call.Request.Shrink(len(acks.Acks))
+	if err := c.Call.CheckQueues(acks.Queue); err != nil {
+		return err
+	}
 	outcomes, err := a.Ephemeral.Ack(c.Ctx(), ephemeralCaller(c), acks)
 	if err != nil {
 		return err
@@ -123,6 +129,9 @@ func (a *Routes) ephemeralConfigure(c *httpapi.Exchange) error {
 		return err
 	}
 	c.Call.Note(slog.String(logging.KeyQueue, queue))
+	if err := c.Call.CheckQueues(queue); err != nil {
+		return err
+	}
 	stored, more, err := a.Ephemeral.Configure(c.Ctx(), ephemeralCaller(c), queue, options)
 	if err != nil {
 		return err
@@ -138,6 +147,9 @@ func (a *Routes) ephemeralReset(c *httpapi.Exchange) error {
 		return err
 	}
 	c.Call.Note(slog.String(logging.KeyQueue, queue))
+	if err := c.Call.CheckQueues(queue); err != nil {
+		return err
+	}
 	dropped, err := a.Ephemeral.Reset(c.Ctx(), ephemeralCaller(c), queue)
 	if err != nil {
 		return err
@@ -168,7 +180,7 @@ func (a *Routes) ephemeralList(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	list, err := a.Ephemeral.List(c.Ctx(), ephemeralCaller(c), after, limit, onlyHere)
+	list, err := a.Ephemeral.ListAllowed(c.Ctx(), ephemeralCaller(c), c.Call.Queues, after, limit, onlyHere)
 	if err != nil {
 		return err
 	}
@@ -238,6 +250,9 @@ func (a *Routes) ephemeralPop(c *httpapi.Exchange) error {
 	}
 	c.Warn(warnings)
 	core.Describe(c.Ctx(), core.Traffic{Queue: req.Queue, Partition: req.Partition, Group: req.Group})
+	if err := c.Call.CheckQueues(req.Queue); err != nil {
+		return err
+	}
 	req.Wait = c.Call.Wait(req.Wait)
 	body, err := ephemeralBody(a.Ephemeral.TryPop(ephemeralCaller(c), req))
 	if body.Bytes == nil && err == nil {

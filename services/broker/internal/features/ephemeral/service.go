@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/core"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 	"github.com/queenmq/queen/services/internal/meters"
@@ -201,6 +202,34 @@ func (s *Service) List(ctx context.Context, by Caller, after string, limit int, 
 	}
 	for _, name := range names {
 		list.Queues = append(list.Queues, byName[name])
+	}
+	return list, nil
+}
+
+// ListAllowed is List for the queues of a list. It reads all pages to count them.
+func (s *Service) ListAllowed(ctx context.Context, by Caller, allowed *entry.QueueList, after string, limit int, onlyHere bool) (List, error) {
+	if allowed == nil {
+		return s.List(ctx, by, after, limit, onlyHere)
+	}
+	list := List{Queues: []memqueue.Summary{}}
+	for from, more := "", true; more; more = from != "" {
+		page, err := s.List(ctx, by, from, wire.MaxEphemeralItems, onlyHere)
+		if err != nil {
+			return List{}, err
+		}
+		from, list.BrokerBytes, list.Partial = page.Next, page.BrokerBytes, list.Partial || page.Partial
+		for _, q := range page.Queues {
+			if !allowed.Has(q.Queue) {
+				continue
+			}
+			switch list.Count++; {
+			case q.Queue <= after:
+			case len(list.Queues) < limit:
+				list.Queues = append(list.Queues, q)
+			default:
+				list.Next = list.Queues[limit-1].Queue
+			}
+		}
 	}
 	return list, nil
 }

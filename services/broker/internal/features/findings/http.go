@@ -28,7 +28,7 @@ type Routes struct {
 
 // Register adds the routes.
 func (a *Routes) Register() {
-	a.ReadWith("/api/v1/findings", entry.ReadFindings, wire.NewNames("maxLagMs", "maxOverdueMs", "maxRetained", "fresh"), a.findings)
+	a.ReadWith("/api/v1/findings", entry.ReadFindings, wire.NewNames("maxLagMs", "maxOverdueMs", "maxRetained", "fresh"), a.findings).Finding(httpapi.Named)
 }
 
 // findings handles GET /api/v1/findings. The status is 200 whatever the checks find, and also if they fail.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -121,6 +122,9 @@ func (s *Service) Report(ctx context.Context, caller *entry.Caller, options Opti
 		}
 		c.found = nil
 		err := check.run(c, ctx)
+		c.found = slices.DeleteFunc(c.found, func(f Finding) bool {
+			return (check.scope == ofTenant || f.Queue != "") && !caller.Queues.Has(f.Queue)
+		})
 		if err != nil && !errors.Is(err, errNoDatabase) {
 			c.found = append([]Finding{failure(err)}, c.found...) // first, so that it is always listed
 		}

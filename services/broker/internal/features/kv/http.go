@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -43,13 +44,13 @@ const (
 
 // Register adds the routes.
 func (a *Routes) Register() {
-	a.Handle(http.MethodPost, "/api/v1/kv", entry.WriteKeys, a.kvBatch)
+	a.Handle(http.MethodPost, "/api/v1/kv", entry.WriteKeys, a.kvBatch).Finding(httpapi.Named)
 	// Never add a literal segment in the position of the key: it would hide the key with that name.
-	a.AddRead("/api/v1/kv/:ns/*", entry.Read, a.kvGet)
-	a.Add(http.MethodPut, "/api/v1/kv/:ns/*", entry.WriteKeys, a.kvPut)
-	a.Add(http.MethodDelete, "/api/v1/kv/:ns/*", entry.DeleteItem, a.kvDelete)
-	a.Read("/api/v1/resources/kv/namespaces", entry.Read, a.kvNamespaces)
-	a.Handle(http.MethodPost, "/api/v1/resources/kv/list", entry.Read, a.kvList)
+	a.AddRead("/api/v1/kv/:ns/*", entry.Read, a.kvGet).Finding(httpapi.Named)
+	a.Add(http.MethodPut, "/api/v1/kv/:ns/*", entry.WriteKeys, a.kvPut).Finding(httpapi.Named)
+	a.Add(http.MethodDelete, "/api/v1/kv/:ns/*", entry.DeleteItem, a.kvDelete).Finding(httpapi.Named)
+	a.Read("/api/v1/resources/kv/namespaces", entry.Read, a.kvNamespaces).Finding(httpapi.Listed)
+	a.Handle(http.MethodPost, "/api/v1/resources/kv/list", entry.Read, a.kvList).Finding(httpapi.Named)
 }
 
 // kvBatch handles POST /api/v1/kv.
@@ -71,6 +72,9 @@ func (a *Routes) kvBatch(c *httpapi.Exchange) error {
 		}
 	}
 	c.Warn(warnings)
+	if err := c.Call.CheckKeyOperations(ops.Array); err != nil {
+		return err
+	}
 	if err := c.Call.Response.ReserveForKeys(c.Ctx(), ops.Array); err != nil {
 		return err
 	}
@@ -173,7 +177,7 @@ func kvNames(c *httpapi.Exchange) (namespace, key string, err error) {
 		return "", "", err
 	}
 	key, err = kvName(c.Param("*"), reasonBadKey)
-	return namespace, key, err
+	return namespace, key, cmp.Or(err, c.Call.CheckQueues(namespace))
 }
 
 func kvName(raw, reason string) (string, error) {
@@ -272,6 +276,9 @@ func (a *Routes) kvList(c *httpapi.Exchange) error {
 	}
 	c.Warn(warnings)
 	httpapi.WarnOfCondition(c)
+	if err := c.Call.CheckQueues(page.Namespace); err != nil {
+		return err
+	}
 	if err := c.Call.Response.Reserve(c.Ctx(), a.Gate.Memory.MaxKVReadBytes); err != nil {
 		return err
 	}

@@ -54,17 +54,17 @@ func (a *Routes) Register() {
 	a.began = time.Now()
 	a.addAnalyticsRoutes()
 	a.addHealthRoutes()
-	a.ReadWith("/api/v1/resources/retention", entry.Read, wire.NewNames("name", "queue", "limit", "after"), a.retentionPage)
-	a.AddRead("/api/v1/resources/queues", entry.Read, a.queueList())
+	a.ReadWith("/api/v1/resources/retention", entry.Read, wire.NewNames("name", "queue", "limit", "after"), a.retentionPage).Finding(httpapi.Listed)
+	a.AddRead("/api/v1/resources/queues", entry.Read, a.queueList()).Finding(httpapi.Listed)
 	// A client that does not escape the slashes of a partition sends more segments.
 	a.Read("/api/v1/resources/queues/:queue/partitions/*", entry.Read, a.getPartition)
 	a.ReadWith("/api/v1/resources/queues/:queue", entry.Read, wire.NewNames(includePartitions), a.getQueue)
 	a.ReadWith("/api/v1/resources/queues/:queue/depth", entry.Read, wire.NewNames("group", wire.KindGroup, includePartitions), a.queueDepth)
-	a.Read("/api/v1/resources/overview", entry.Read, a.overview)
-	a.Read("/api/v1/resources/namespaces", entry.Read, a.namespaces)
-	a.Read("/api/v1/resources/tasks", entry.Read, a.tasks)
-	a.Handle(http.MethodPost, "/api/v1/partitions/changed", entry.Read, a.partitionsChanged).Size = limits.Bulky
-	a.Read("/api/v1/staging", entry.Read, a.stagingBacklog)
+	a.Read("/api/v1/resources/overview", entry.Read, a.overview).Finding(httpapi.Listed)
+	a.Read("/api/v1/resources/namespaces", entry.Read, a.namespaces).Finding(httpapi.Listed)
+	a.Read("/api/v1/resources/tasks", entry.Read, a.tasks).Finding(httpapi.Listed)
+	a.Handle(http.MethodPost, "/api/v1/partitions/changed", entry.Read, a.partitionsChanged).Finding(httpapi.Named).Size = limits.Bulky
+	a.Read("/api/v1/staging", entry.Read, a.stagingBacklog).Finding(httpapi.Listed)
 }
 
 // includePartitions is the parameter that, when false, leaves the list of partitions out of a response.
@@ -181,6 +181,9 @@ func (a *Routes) partitionsChanged(c *httpapi.Exchange) error {
 	entries := make([]store.ChangedEntry, len(requested))
 	for i, e := range requested {
 		entries[i] = store.ChangedEntry(e)
+	}
+	if err := entry.CheckQueuesOf(c.Call, entries, func(e *store.ChangedEntry) string { return e.Queue }); err != nil {
+		return err
 	}
 	return c.Repeating(func() error {
 		return c.Procedure("partition list", func(ctx context.Context) (store.RawJSON, error) {

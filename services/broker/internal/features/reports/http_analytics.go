@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"net/http"
@@ -51,20 +52,20 @@ type Analytics interface {
 
 func (a *Routes) addAnalyticsRoutes() {
 	a.AddRead("/api/v1/status", entry.ReadStatistics, a.series("status", Analytics.Status, byQueue, byLabels))
-	a.ReadWith("/api/v1/status/queues", entry.Read, labelNames("from", "to", "limit", "offset"), a.statusQueues)
+	a.ReadWith("/api/v1/status/queues", entry.Read, labelNames("from", "to", "limit", "offset"), a.statusQueues).Finding(httpapi.Listed)
 	a.ReadWith("/api/v1/status/queues/:queue", entry.Read, wire.NewNames(includePartitions), a.statusQueue)
-	a.ReadWith("/api/v1/status/analytics", entry.Read, labelNames("from", "to", "interval"), a.messageVolume)
+	a.ReadWith("/api/v1/status/analytics", entry.Read, labelNames("from", "to", "interval"), a.messageVolume).Finding(httpapi.Listed)
 	a.Handle(http.MethodPost, "/api/v1/stats/refresh", entry.RefreshStatistics, a.refreshStats)
-	a.ReadWith("/api/v1/analytics/backlog", entry.Read, wire.NewNames("queue", "from", "to"), a.backlogSeries)
-	a.AddRead("/api/v1/analytics/queue-lag", entry.Read, a.series("queue lag", Analytics.QueueLag, byQueue))
-	a.AddRead("/api/v1/analytics/queue-ops", entry.Read, a.series("queue ops", Analytics.QueueOps, byQueue))
-	a.AddRead("/api/v1/analytics/queue-parked-replicas", entry.Read, a.series("parked replicas", Analytics.QueueParkedReplicas, byQueue))
-	a.AddRead("/api/v1/analytics/retention", entry.Read, a.series("retention analytics", Analytics.RetentionTimeseries, byQueue, grouped))
+	a.ReadWith("/api/v1/analytics/backlog", entry.Read, wire.NewNames("queue", "from", "to"), a.backlogSeries).Finding(httpapi.Named)
+	a.AddRead("/api/v1/analytics/queue-lag", entry.Read, a.series("queue lag", Analytics.QueueLag, byQueue)).Finding(httpapi.Listed)
+	a.AddRead("/api/v1/analytics/queue-ops", entry.Read, a.series("queue ops", Analytics.QueueOps, byQueue)).Finding(httpapi.Listed)
+	a.AddRead("/api/v1/analytics/queue-parked-replicas", entry.Read, a.series("parked replicas", Analytics.QueueParkedReplicas, byQueue)).Finding(httpapi.Listed)
+	a.AddRead("/api/v1/analytics/retention", entry.Read, a.series("retention analytics", Analytics.RetentionTimeseries, byQueue, grouped)).Finding(httpapi.Listed)
 	a.AddRead("/api/v1/analytics/system-metrics", entry.ReadStatistics, a.series("system metrics", Analytics.SystemMetrics, byProcess))
 	a.AddRead("/api/v1/analytics/worker-metrics", entry.ReadStatistics, a.series("worker metrics", Analytics.WorkerMetrics, byQueue, byLabels, byProcess))
-	a.AddRead("/api/v1/analytics/workload", entry.Read, a.series("workload", Analytics.Workload, byQueue, byLabels, grouped))
-	a.ReadWith("/api/v1/analytics/dlq-signatures", entry.Read, wire.NewNames("queue", "limit"), a.dlqSignatures)
-	a.ReadWith("/api/v1/analytics/partition-liveness", entry.Read, labelNames("limit"), a.partitionLiveness)
+	a.AddRead("/api/v1/analytics/workload", entry.Read, a.series("workload", Analytics.Workload, byQueue, byLabels, grouped)).Finding(httpapi.Listed)
+	a.ReadWith("/api/v1/analytics/dlq-signatures", entry.Read, wire.NewNames("queue", "limit"), a.dlqSignatures).Finding(httpapi.Named)
+	a.ReadWith("/api/v1/analytics/partition-liveness", entry.Read, labelNames("limit"), a.partitionLiveness).Finding(httpapi.Listed)
 	a.Read("/api/v1/analytics/postgres-stats", entry.ReadStatistics, a.postgresStats)
 }
 
@@ -211,7 +212,10 @@ func (a *Routes) messageVolume(c *httpapi.Exchange, p *wire.Fields) error {
 func (a *Routes) backlogSeries(c *httpapi.Exchange, p *wire.Fields) error {
 	f := store.TimeseriesFilter{Tenant: c.Call.Tenant, Queue: p.Name("queue", wire.KindQueue)}
 	f.From, f.To = window(p, seriesWindowMax)
-	if err := p.Err(); err != nil {
+	if f.Queue == "" && c.Call.Queues != nil {
+		p.Fail(entry.OutsideQueues("the backlog without the parameter queue covers all queues"))
+	}
+	if err := cmp.Or(p.Err(), c.Call.CheckQueues(f.Queue)); err != nil {
 		return err
 	}
 	return c.Lookup("backlog", func(ctx context.Context) (store.RawJSON, error) { return a.Analytics.BacklogSeries(ctx, f) })
@@ -236,7 +240,7 @@ func (a *Routes) dlqSignatures(c *httpapi.Exchange, p *wire.Fields) error {
 	if f.Queue == "" {
 		p.Fail(entry.Invalid("queue required"))
 	}
-	if err := p.Err(); err != nil {
+	if err := cmp.Or(p.Err(), c.Call.CheckQueues(f.Queue)); err != nil {
 		return err
 	}
 	f.Tenant = c.Call.Tenant

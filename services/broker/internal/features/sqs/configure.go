@@ -40,13 +40,13 @@ func (s *Service) CreateQueue(ctx context.Context, call *entry.Call, name string
 		case err != nil:
 			return err
 		case q != nil:
-			return s.createAgain(ctx, q, parsed, tags)
+			return s.createAgain(ctx, call, q, parsed, tags)
 		}
 		q := &store.SQSQueue{Tenant: call.Tenant, Name: name, FIFO: isFIFO(name), Attributes: map[string]string{}, Tags: map[string]string{}}
 		if err := addTags(q, tags); err != nil {
 			return err
 		}
-		return s.put(ctx, q, parsed)
+		return s.put(ctx, call, q, parsed)
 	})
 	// A repeated request takes part too: the first one may have failed, or may not have reached the standbys.
 	for adopting := true; adopting && err == nil; {
@@ -71,7 +71,7 @@ func checkNewName(name string, attributes map[string]string) error {
 	return nil
 }
 
-func (s *Service) createAgain(ctx context.Context, q *store.SQSQueue, parsed, tags map[string]string) error {
+func (s *Service) createAgain(ctx context.Context, call *entry.Call, q *store.SQSQueue, parsed, tags map[string]string) error {
 	stored, reported := withDefaults(q), withDefaults(s.asReported(ctx, q))
 	for name, value := range parsed {
 		if !sameValue(name, stored[name], value) && !sameValue(name, reported[name], value) {
@@ -82,11 +82,11 @@ func (s *Service) createAgain(ctx context.Context, q *store.SQSQueue, parsed, ta
 	if err := addTags(q, tags); err != nil || maps.Equal(before, q.Tags) {
 		return err
 	}
-	return s.put(ctx, q, nil)
+	return s.put(ctx, call, q, nil)
 }
 
 // put stores a queue with the parsed attributes of a request.
-func (s *Service) put(ctx context.Context, q *store.SQSQueue, parsed map[string]string) error {
+func (s *Service) put(ctx context.Context, call *entry.Call, q *store.SQSQueue, parsed map[string]string) error {
 	before := rulesOf(q.Attributes)
 	if err := mergeAttributes(q.Attributes, parsed); err != nil {
 		return err
@@ -96,7 +96,7 @@ func (s *Service) put(ctx context.Context, q *store.SQSQueue, parsed map[string]
 		return err
 	}
 	if parsed[attrRedrive] != "" {
-		if err := s.checkTarget(ctx, q, after.redrive.target); err != nil {
+		if err := cmp.Or(call.CheckQueues(after.redrive.target), s.checkTarget(ctx, q, after.redrive.target)); err != nil {
 			return err
 		}
 	}
@@ -141,7 +141,7 @@ func (s *Service) update(ctx context.Context, call *entry.Call, name string, edi
 		if err != nil {
 			return err
 		}
-		return s.put(ctx, q, attributes)
+		return s.put(ctx, call, q, attributes)
 	})
 }
 

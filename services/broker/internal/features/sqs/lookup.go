@@ -35,7 +35,7 @@ func (s *Service) ListQueues(ctx context.Context, call *entry.Call, prefix strin
 	if err := call.Enter(entry.FindQueue); err != nil || entry.TextProblem(prefix) != "" { // no name has such a prefix
 		return nil, "", err
 	}
-	return s.list(ctx, call, prefix, "", page)
+	return s.list(ctx, call.Caller, prefix, "", page)
 }
 
 // ListSourceQueues is like ListQueues for the queues that have the given dead-letter queue.
@@ -43,10 +43,10 @@ func (s *Service) ListSourceQueues(ctx context.Context, call *entry.Call, queue 
 	if _, err := s.open(ctx, call, entry.FindQueue, queue); err != nil {
 		return nil, "", err
 	}
-	return s.list(ctx, call, "", queue, page)
+	return s.list(ctx, call.Caller, "", queue, page)
 }
 
-func (s *Service) list(ctx context.Context, call *entry.Call, prefix, target string, page Page) (names []string, next string, err error) {
+func (s *Service) list(ctx context.Context, caller *entry.Caller, prefix, target string, page Page) (names []string, next string, err error) {
 	token, err := base64.RawURLEncoding.DecodeString(page.NextToken)
 	after, ours := strings.CutPrefix(string(token), tokenPrefix)
 	if page.NextToken != "" && (err != nil || !ours || !validQueueName(after)) {
@@ -57,7 +57,7 @@ func (s *Service) list(ctx context.Context, call *entry.Call, prefix, target str
 	}
 	limit := valueOr(page.MaxResults, maxListedQueues)
 	err = s.manage(ctx, "list queues", func(ctx context.Context) (err error) {
-		names, err = s.Store.SQSQueues(ctx, call.Tenant, prefix, target, after, limit+1)
+		names, err = s.Store.SQSQueues(caller.Queues.Filtering(ctx), caller.Tenant, prefix, target, after, limit+1)
 		return err
 	})
 	if len(names) > limit && page.MaxResults != nil {

@@ -65,7 +65,7 @@ func enter(call *entry.Call, op *entry.Operation, name string) error {
 		return cmp.Or(denied, errNoQueue)
 	}
 	call.Note(slog.String(logging.KeyQueue, name))
-	return denied
+	return cmp.Or(denied, call.CheckQueues(name))
 }
 
 // read returns a queue from the database, or nil.

@@ -51,7 +51,10 @@ func (s *Service) StartMove(ctx context.Context, call *entry.Call, req MoveReque
 }
 
 func (s *Service) checkMove(ctx context.Context, call *entry.Call, source *store.SQSQueue, req MoveRequest) error {
-	switch users, _, err := s.list(ctx, call, "", source.Name, Page{MaxResults: new(1)}); {
+	if req.DestinationARN == "" && call.Queues != nil {
+		return entry.OutsideQueues("needs a DestinationArn, because the messages may have come from any queue")
+	}
+	switch users, _, err := s.list(ctx, &entry.Caller{Tenant: call.Tenant}, "", source.Name, Page{MaxResults: new(1)}); {
 	case err != nil:
 		return err
 	case len(users) == 0:
@@ -95,6 +98,9 @@ func (s *Service) CancelMove(ctx context.Context, call *entry.Call, handle strin
 	}
 	var moved *int64
 	if id, err := uuid.Parse(handle); err == nil {
+		if err := call.CheckIDs(ctx, id); err != nil {
+			return 0, err
+		}
 		if err := s.manage(ctx, "cancel move task", func(ctx context.Context) (err error) {
 			moved, err = s.Store.SQSCancelTask(ctx, call.Tenant, id)
 			return err

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -36,11 +37,11 @@ const (
 
 // Register adds the routes.
 func (a *Routes) Register() {
-	a.Handle(http.MethodPost, streamQueriesPath, entry.RegisterStream, a.registerStreamQuery)
-	a.ReadWith(streamQueriesPath, entry.Read, wire.NewNames("limit", "after"), a.listStreamQueries)
-	a.Add(http.MethodDelete, streamQueriesPath+"/:name", entry.Delete, httpapi.RejectingQuery(httpapi.RejectingBody(a.deleteStreamQuery)))
-	a.Handle(http.MethodPost, "/streams/v1/state/get", entry.Read, a.streamState).Size = limits.Precharged
-	a.Handle(http.MethodPost, cyclePath, entry.Transact, a.streamCycle)
+	a.Handle(http.MethodPost, streamQueriesPath, entry.RegisterStream, a.registerStreamQuery).Finding(httpapi.Listed)
+	a.ReadWith(streamQueriesPath, entry.Read, wire.NewNames("limit", "after"), a.listStreamQueries).Finding(httpapi.Listed)
+	a.Add(http.MethodDelete, streamQueriesPath+"/:name", entry.Delete, httpapi.RejectingQuery(httpapi.RejectingBody(a.deleteStreamQuery))).Finding(httpapi.Listed)
+	a.Handle(http.MethodPost, "/streams/v1/state/get", entry.Read, a.streamState).Finding(httpapi.Named).Size = limits.Precharged
+	a.Handle(http.MethodPost, cyclePath, entry.Transact, a.streamCycle).Finding(httpapi.Named)
 }
 
 // registerStreamQuery handles POST /streams/v1/queries.
@@ -52,6 +53,9 @@ func (a *Routes) registerStreamQuery(c *httpapi.Exchange) error {
 	})
 	if err != nil {
 		return rejectStreamRequest(c, err, streamRejection{})
+	}
+	if err := c.Call.CheckQueues(q.SourceQueue, cmp.Or(q.SinkQueue, q.SourceQueue)); err != nil {
+		return err
 	}
 	resp, err := a.Streams.Register(c.Ctx(), c.Call.Tenant, q)
 	if err == nil {
@@ -99,6 +103,9 @@ func (a *Routes) streamState(c *httpapi.Exchange) error {
 		return rejectStreamRequest(c, err, streamRejection{Rows: []struct{}{}})
 	}
 	c.Warn(w)
+	if err := c.Call.CheckIDs(c.Ctx(), req.QueryID, req.PartitionID); err != nil {
+		return err
+	}
 	return a.Streams.State(c.Ctx(), c.Call.Tenant, req, func(response []byte) error {
 		return c.Respond(http.StatusOK, response)
 	})
@@ -122,6 +129,10 @@ func (a *Routes) streamCycle(c *httpapi.Exchange) error {
 	}
 	if err := entry.CheckPayloadSizes("push_items", req.Sinks, func(s *wire.SinkItem) []byte { return s.Push.Payload }); err != nil {
 		return rejectStreamRequest(c, err, streamRejection{})
+	}
+	sinks := entry.CheckQueuesOf(c.Call, req.Sinks, func(s *wire.SinkItem) string { return s.Push.Queue })
+	if err := cmp.Or(sinks, c.Call.CheckIDs(c.Ctx(), req.QueryID, req.PartitionID)); err != nil {
+		return err
 	}
 	c.Warn(w)
 	c.Call.Request.Shrink(len(req.StateOps) + len(req.Sinks))

@@ -50,10 +50,10 @@ type Timers interface {
 // Register adds the routes.
 func (a *Routes) Register() {
 	a.addScheduleRoutes()
-	a.Handle(http.MethodPost, "/api/v1/timers", entry.WriteTimers, a.applyTimers)
+	a.Handle(http.MethodPost, "/api/v1/timers", entry.WriteTimers, a.applyTimers).Finding(httpapi.Named)
 	a.AddRead("/api/v1/timers/:queue", entry.Read, a.listTimers).Size = limits.Medium
-	a.ReadWith("/api/v1/resources/timers", entry.Read, wire.NewNames("after", "limit"), a.listTimerQueues)
-	a.ReadWith("/api/v1/resources/timers/stuck", entry.Read, wire.NewNames("queue", "limit"), a.listStuckTimers)
+	a.ReadWith("/api/v1/resources/timers", entry.Read, wire.NewNames("after", "limit"), a.listTimerQueues).Finding(httpapi.Listed)
+	a.ReadWith("/api/v1/resources/timers/stuck", entry.Read, wire.NewNames("queue", "limit"), a.listStuckTimers).Finding(httpapi.Listed)
 	// A key may hold slashes, escaped or not.
 	a.Read("/api/v1/timers/:queue/*", entry.Read, a.peekTimer).Size = limits.Medium
 	a.Add(http.MethodDelete, "/api/v1/timers/:queue/*", entry.DeleteItem, a.cancelTimer)
@@ -107,6 +107,9 @@ func (a *Routes) applyTimers(c *httpapi.Exchange) error {
 		return rejectTimers(reasonBadQuery, "%s", problem)
 	}
 	c.Warn(warnings)
+	if err := c.Call.CheckTimerOperations(ops.Array); err != nil {
+		return err
+	}
 	results, err := a.Timers.Apply(c.Ctx(), c.Call.Tenant, c.Call.Subject, ops.Array)
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 
 func (a *Routes) addScheduleRoutes() {
 	const one = "/api/v1/schedules/:queue/*" // a key may hold slashes, escaped or not
-	a.ReadWith("/api/v1/schedules", entry.Read, wire.NewNames("after", "limit"), a.listScheduleQueues)
+	a.ReadWith("/api/v1/schedules", entry.Read, wire.NewNames("after", "limit"), a.listScheduleQueues).Finding(httpapi.Listed)
 	a.ReadWith("/api/v1/schedules/:queue", entry.Read, wire.NewNames("prefix", "after", "limit"), a.listSchedules)
 	a.Handle(http.MethodPut, one, entry.WriteSchedule, httpapi.RejectingCondition(a.putSchedule))
 	a.Read(one, entry.Read, a.getSchedule).Size = limits.Medium

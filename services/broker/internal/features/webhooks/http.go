@@ -42,7 +42,7 @@ type Routes struct {
 // Register adds the routes.
 func (a *Routes) Register() {
 	const one = "/api/v1/webhooks/:queue/:group"
-	a.ReadWith("/api/v1/webhooks", entry.Read, wire.NewNames("queue", "after", "limit"), a.listWebhooks)
+	a.ReadWith("/api/v1/webhooks", entry.Read, wire.NewNames("queue", "after", "limit"), a.listWebhooks).Finding(httpapi.Listed)
 	a.Read(one, entry.Read, a.getWebhook)
 	a.Add(http.MethodPut, one, entry.WriteWebhook, httpapi.RejectingQuery(httpapi.RejectingCondition(a.putWebhook)))
 	a.Add(http.MethodDelete, one, entry.Delete, httpapi.RejectingQuery(httpapi.RejectingBody(httpapi.RejectingCondition(a.deleteWebhook))))

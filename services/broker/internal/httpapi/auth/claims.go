@@ -95,12 +95,31 @@ func (c Config) caller(payload []byte, now time.Time) (*entry.Caller, error) {
 	if caller.Subject, err = subjectOf(all); err != nil {
 		return nil, err
 	}
+	if caller.Queues, err = c.queuesOf(all); err != nil {
+		return nil, unauthenticated(textBadClaims, fmt.Sprintf("the claim %q: %v", c.QueuesClaim, err))
+	}
 	if c.TenantClaim != "" {
 		if caller.Tenant, err = c.tenantOf(all); err != nil {
 			return nil, err
 		}
 	}
 	return caller, nil
+}
+
+// queuesOf returns the queues to which a token is limited. Null is an error, because an issuer may write it for none.
+func (c Config) queuesOf(all claims) (*entry.QueueList, error) {
+	if _, found := all.find(c.QueuesClaim); !found {
+		return nil, nil //nolint:nilnil // all queues
+	}
+	var entries []string
+	for _, value := range all.values(c.QueuesClaim) {
+		text, ok := value.(string)
+		if !ok {
+			return nil, errors.New("it must be a string or an array of strings")
+		}
+		entries = append(entries, text)
+	}
+	return entry.ParseQueueList(entries)
 }
 
 func (c Config) checkStandard(standard jwt.Claims, now time.Time) error {

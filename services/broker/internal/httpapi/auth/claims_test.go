@@ -1,6 +1,8 @@
 package auth
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -69,6 +71,24 @@ func TestRoleThatResemblesAListIsWarnedAbout(t *testing.T) {
 }
 
 // The UUIDs are those of Python's uuid.uuid5. If they changed, tenants would lose their data.
+func TestWhichClaimsLimitATokenToSomeQueues(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig()
+	require.Nil(t, must(present(t, build(t, cfg), signed(`{"queues":["a"]}`))).Queues, "without the setting")
+	cfg.QueuesClaim = "app.queues"
+	a, most := build(t, cfg), strings.Repeat(`"a",`, entry.MaxListedQueues-1)+`"a"`
+	for claims, want := range map[string][]string{
+		`{}`: nil, `{"app":{"queues":["a","*"]}}`: nil, `{"app":{"queues":[]}}`: {}, `{"app.queues":"a b"}`: {"a b"},
+		`{"app":{"queues":["a","b*"]}}`: {"a", "b*"}, `{"app":{"queues":[` + most + `]}}`: slices.Repeat([]string{"a"}, entry.MaxListedQueues),
+	} {
+		require.Equal(t, want, must(present(t, a, signed(claims))).Queues.Entries(), claims)
+	}
+	for _, list := range []string{`null`, `""`, `7`, `{}`, `["a",7]`, `["*","a*b"]`, `["a\n"]`, `["` + strings.Repeat("a", 256) + `"]`, `["a",` + most + `]`} {
+		_, err := present(t, a, signed(`{"app":{"queues":`+list+`}}`))
+		require.ErrorContains(t, err, textBadClaims, list)
+	}
+}
+
 func TestTenantFromAName(t *testing.T) {
 	t.Parallel()
 	const defaultTenant = "00000000-0000-0000-0000-000000000001"

@@ -51,6 +51,9 @@ type Config struct {
 	RoleReadOnly    Values `envconfig:"JWT_ROLE_READ_ONLY" default:"read-only"`
 	RoleWriteOnly   Values `envconfig:"JWT_ROLE_WRITE_ONLY" default:"write-only"`
 
+	// QueuesClaim names the claim that limits a caller to some queues. A token without it has all.
+	QueuesClaim string `envconfig:"JWT_QUEUES_CLAIM"`
+
 	// TenantClaim names the claim that holds the caller's tenant, and switches tenancy on.
 	TenantClaim string `envconfig:"JWT_TENANT_CLAIM"`
 	// TenantFromName says that the claim holds a name, from which the tenant's UUID is derived.
@@ -124,6 +127,9 @@ func (c Config) Validate() error {
 	if !c.Enabled {
 		if c.TenantClaim != "" {
 			problems = append(problems, &env.ValueError{Name: "JWT_ENABLED", Value: "false", Allowed: "with JWT_TENANT_CLAIM only true"})
+		}
+		if c.QueuesClaim != "" {
+			problems = append(problems, &env.ValueError{Name: "JWT_ENABLED", Value: "false", Allowed: "with JWT_QUEUES_CLAIM only true"})
 		}
 		return errors.Join(problems...)
 	}

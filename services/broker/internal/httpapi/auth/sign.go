@@ -21,6 +21,7 @@ type Grant struct {
 	Subject    string    // may be empty
 	Tenant     uuid.UUID // used if the configuration has a tenant claim
 	TenantName string    // used instead if that claim holds names; empty for the default tenant
+	Queues     []string  // nil for all
 	Lifetime   time.Duration
 }
 
@@ -43,6 +44,8 @@ func (c Config) Sign(g Grant, now time.Time) (string, error) {
 	switch {
 	case c.Secret == "":
 		return "", errors.New("JWT_SECRET is not set; with public keys, tokens come from their issuer")
+	case g.Queues != nil && c.QueuesClaim == "":
+		return "", errors.New("JWT_QUEUES_CLAIM is not set, so brokers would let the token use all queues")
 	case at < 0:
 		return "", fmt.Errorf("JWT_ALGORITHM=%s accepts no token that is signed with JWT_SECRET", c.Algorithm)
 	}
@@ -73,7 +76,14 @@ func (c Config) Sign(g Grant, now time.Time) (string, error) {
 	if c.TenantClaim != "" {
 		token = token.Claims(map[string]any{c.TenantClaim: tenant})
 	}
-	return token.Serialize()
+	if g.Queues != nil {
+		token = token.Claims(map[string]any{c.QueuesClaim: g.Queues})
+	}
+	signed, err := token.Serialize()
+	if len(signed) > MaxTokenBytes {
+		return "", fmt.Errorf("the token would have %d bytes, and at most %d are allowed", len(signed), MaxTokenBytes)
+	}
+	return signed, err
 }
 
 func (c Config) roleClaim(roles entry.Roles) (map[string]any, error) {

@@ -866,6 +866,27 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/consumer-groups/{group}/queues/{queue}/wait": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Wait until a group has passed a message, a partition or a queue
+         * @description With `offset`, it waits for that message. Without it, it waits for all that the partition holds now, and without a
+         *     partition for all that the queue holds now. It changes nothing. `__sqs__` is rejected.
+         */
+        post: operations["waitForGroup"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/consumer-groups/{group}/queues/{queue}/pause": {
         parameters: {
             query?: never;
@@ -2866,6 +2887,11 @@ export interface components {
         Forbidden: {
             /** @constant */
             error: "Insufficient permissions";
+            /**
+             * @description The token is limited to some queues, and the request concerns another, or all.
+             * @constant
+             */
+            code?: "queue_not_allowed";
             /** @description What the route needs. */
             detail: string;
         };
@@ -3077,6 +3103,16 @@ export interface components {
              * @enum {string}
              */
             status: "queued" | "duplicate" | "buffered" | "failed";
+            /**
+             * Format: int64
+             * @description Of the message or, for a duplicate, of its original. A buffered or delayed item has none yet.
+             */
+            offset?: number;
+            /**
+             * Format: uuid
+             * @description It comes with `offset`.
+             */
+            partitionId?: string;
             /** @description Why the item failed. */
             error?: string;
             /** @description A human-readable cause, if the database caused the failure. */
@@ -5996,6 +6032,8 @@ export interface components {
             tenant: string;
             /** @description When the token expires. */
             expiresAt: string | null;
+            /** @description The names and prefixes of the queues to which the token is limited. It is absent if the token has all. */
+            queues?: string[];
             /** @description Whether the caller may read the routes that cover all tenants, such as `/api/v1/status`. */
             readsInstallation: boolean;
             user_id: string;
@@ -6184,7 +6222,7 @@ export interface components {
                 "application/json": components["schemas"]["Error"];
             };
         };
-        /** @description The token lacks the role or the tenant that the route needs. */
+        /** @description The token lacks the role, the tenant or a queue that the request needs. */
         Forbidden: {
             headers: {
                 [name: string]: unknown;
@@ -8702,6 +8740,81 @@ export interface operations {
                     "application/json": components["schemas"]["Unsuccessful"];
                 };
             };
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    waitForGroup: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the group; at most 1024 bytes. */
+                group: components["parameters"]["groupInPath"];
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                /**
+                 * @example {
+                 *       "partition": "customer-7",
+                 *       "offset": 41,
+                 *       "timeout": 5000
+                 *     }
+                 */
+                "application/json": {
+                    partition?: string | null;
+                    /**
+                     * Format: uuid
+                     * @description From the result of a push, with or without `partition`. It tells apart partitions that had the same name.
+                     */
+                    partitionId?: string | null;
+                    /**
+                     * Format: int64
+                     * @description It needs `partition` or `partitionId`.
+                     */
+                    offset?: number | null;
+                    /** @description In milliseconds. The default is 30000. */
+                    timeout?: number | null;
+                };
+            };
+        };
+        responses: {
+            /** @description The wait has ended. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        /**
+                         * @description `completed`: the group has completed all of the messages. `skipped`: it has passed them, but is not known to have
+                         *     completed all. `halted` and `paused`: it needs an operator first. `timeout`: it has not passed them yet.
+                         * @enum {string}
+                         */
+                        state: "completed" | "skipped" | "halted" | "paused" | "timeout";
+                    };
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            /** @description There is no such queue, or no partition with that name. */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
             429: components["responses"]["Overloaded"];
             500: components["responses"]["Failure"];
             503: components["responses"]["Unavailable"];

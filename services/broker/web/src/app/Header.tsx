@@ -32,6 +32,7 @@ export function Header({ identity }: { identity: Identity }) {
         {identity.authenticated && (
           <span class="muted user">
             {identity.subject} ({identity.roles.join(", ")})
+            {identity.queues && <span title={identity.queues.join("\n")}>, some queues only</span>}
           </span>
         )}
         {token.get() !== null && (

@@ -25,7 +25,7 @@ import (
 
 const (
 	keysVariable = "QUEEN_SQS_KEYS_FILE"
-	keysForm     = `[{"accessKeyId":"...","secretAccessKey":"...","role":"admin|read-write|read-only|write-only","tenant":"<uuid, optional>"}]`
+	keysForm     = `[{"accessKeyId":"...","secretAccessKey":"...","role":"admin|read-write|read-only|write-only","tenant":"<uuid, optional>","queues":["<name or prefix*, optional>"]}]`
 	// keysPollInterval is how often the file is read. Reading it by path also notices a swapped symbolic
 	// link, which is how Kubernetes updates a mounted Secret.
 	keysPollInterval = time.Second
@@ -98,7 +98,7 @@ func (k *Keys) load() (changed bool, err error) {
 
 // parseKeys quotes nothing of the file in its errors, because a secret may stand in the wrong place.
 func parseKeys(text []byte, tenancy bool) (map[string]*accessKey, error) {
-	var listed []map[string]string
+	var listed []listedKey
 	err := json.Unmarshal(text, &listed)
 	line := func(offset int64) int { return bytes.Count(text[:min(int(offset), len(text))], []byte("\n")) + 1 }
 	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
@@ -111,8 +111,8 @@ func parseKeys(text []byte, tenancy bool) (map[string]*accessKey, error) {
 		return nil, errors.New("it has no JSON array")
 	}
 	byID := make(map[string]*accessKey, len(listed))
-	for i, members := range listed {
-		key, err := parseKey(members)
+	for i := range listed {
+		key, err := parseKey(&listed[i])
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("key %d: %w", i+1, err)
@@ -126,7 +126,23 @@ func parseKeys(text []byte, tenancy bool) (map[string]*accessKey, error) {
 	return byID, nil
 }
 
-func parseKey(members map[string]string) (*accessKey, error) {
+// listedKey is a key as the file has it.
+type listedKey struct {
+	Queues  jsontext.Value    `json:"queues"`
+	Members map[string]string `json:",embed"`
+}
+
+// queues returns the queues to which the key is limited. Null, from a template, must not open all of them.
+func (k *listedKey) queues() (*entry.QueueList, error) {
+	entries := []string{"*"}
+	if k.Queues != nil && (k.Queues.Kind() != '[' || json.Unmarshal(k.Queues, &entries) != nil) {
+		return nil, errors.New("it must be an array of strings, or be left out")
+	}
+	return entry.ParseQueueList(entries)
+}
+
+func parseKey(k *listedKey) (*accessKey, error) {
+	members := k.Members
 	for name := range members {
 		if !slices.Contains([]string{"accessKeyId", "secretAccessKey", "role", "tenant"}, name) {
 			return nil, errors.New("it has an unknown member (names are case-sensitive)")
@@ -137,6 +153,7 @@ func parseKey(members map[string]string) (*accessKey, error) {
 	if text, ok := members["tenant"]; ok { // an empty one, from a template, must not open the default tenant
 		tenant, isTenant = auth.ParseTenant(text)
 	}
+	queues, err := k.queues()
 	switch {
 	case len(id) > maxKeyIDLength || !keyID.MatchString(id):
 		return nil, fmt.Errorf("accessKeyId must have 1 to %d letters, digits and _.@+-", maxKeyIDLength)
@@ -146,8 +163,10 @@ func parseKey(members map[string]string) (*accessKey, error) {
 		return nil, errors.New("role is missing or unknown")
 	case !isTenant:
 		return nil, errors.New("tenant must be the UUID of a tenant, or be left out")
+	case err != nil:
+		return nil, fmt.Errorf("queues: %w", err)
 	}
-	return &accessKey{caller: entry.Caller{Subject: id, Roles: role, Tenant: tenant}, secret: secret}, nil
+	return &accessKey{caller: entry.Caller{Subject: id, Roles: role, Tenant: tenant, Queues: queues}, secret: secret}, nil
 }
 
 func roleNamed(name string) entry.Roles {

@@ -28,7 +28,7 @@ export function SaveDefaults({ label, defaults, changed, onSaved }: SaveProps) {
     <Action
       label={label}
       title="Change the defaults for new queues"
-      access="read-write"
+      access="tenant-write"
       destructive={dropsFailures || rules.some(({ option }) => option !== "completedRetentionSeconds")}
       describe={() => (
         <>
@@ -66,7 +66,7 @@ export function RemoveDefaults() {
     <Action
       label="Remove defaults"
       title="Remove the defaults for new queues"
-      access="read-write"
+      access="tenant-write"
       destructive
       describe={() => (
         <>

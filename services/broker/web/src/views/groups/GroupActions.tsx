@@ -51,7 +51,7 @@ export function DeleteGroup({ group, queue }: { group: string; queue?: string })
     <Action
       label="Delete"
       title={`Delete ${groupName(group)} from ${queue ?? "all queues"}`}
-      access="admin"
+      access={queue ? "admin" : "tenant-admin"}
       destructive
       leaveTo={href("groups", { queue })}
       describe={async () => {

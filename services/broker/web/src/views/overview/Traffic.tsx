@@ -1,5 +1,7 @@
+import { useContext } from "preact/hooks";
 import { api } from "../../api/client";
 import { useQuery } from "../../app/query";
+import { IdentityContext } from "../../app/session";
 import { Chart } from "../../ui/Chart";
 import { duration } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
@@ -36,6 +38,7 @@ async function load(seconds: number, queue?: string) {
 /** The charts of one queue, or of all. */
 export function Traffic({ queue }: { queue?: string }) {
   const { seconds } = useRange();
+  const limited = useContext(IdentityContext)?.queues !== undefined;
   const traffic = useQuery(() => load(seconds, queue), [seconds, queue], 60);
   return (
     <>
@@ -43,7 +46,7 @@ export function Traffic({ queue }: { queue?: string }) {
         <h2>Traffic</h2>
         <RangeTabs />
       </div>
-      <Backlog queue={queue} />
+      {(queue || !limited) && <Backlog queue={queue} />}
       <Loaded query={traffic}>
         {({ times, rates, ages }) => (
           <Columns>
