@@ -34,6 +34,7 @@ func (b *bench) nonDefaults() map[string]any {
 		WHEN 'boolean' THEN to_jsonb(NOT o.r_default::BOOLEAN)
 		WHEN 'integer' THEN to_jsonb(least(o.r_default::BIGINT + o.ordinality, o.r_clamp_max))
 		WHEN 'factor' THEN to_jsonb(o.r_default::NUMERIC + 0.5)
+		WHEN 'weights' THEN '{"vip": 10}'
 		WHEN 'text' THEN '"other"'
 		ELSE to_jsonb((array_remove(string_to_array(o.r_type, '|'), o.r_default #>> '{}'))[1]) END`)
 }

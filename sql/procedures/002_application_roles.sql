@@ -26,12 +26,11 @@ BEGIN
             DROP CONSTRAINT IF EXISTS application_roles_pkey, ALTER role TYPE OID,
             ADD role_name TEXT, ADD origin TEXT NOT NULL DEFAULT '', ADD PRIMARY KEY (role, origin);
     END IF;
-    -- queues holds names, and prefixes that end in *. It is NULL for all queues.
-    IF NOT EXISTS (SELECT 1 FROM pg_catalog.pg_attribute WHERE attrelid = 'queen.application_roles'::regclass AND attname = 'queues') THEN
-        ALTER TABLE queen.application_roles ADD queues TEXT[];
-    END IF;
 END
 $$;
+
+-- Names, and prefixes that end in *. It is NULL for all queues.
+ALTER TABLE queen.application_roles ADD COLUMN IF NOT EXISTS queues TEXT[];
 
 -- The functions are created and closed to PUBLIC in one transaction.
 BEGIN;

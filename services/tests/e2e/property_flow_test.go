@@ -48,7 +48,7 @@ func (s *machine) askAbout() {
 	state := func(body members) string {
 		var result struct{ State string }
 		body["partition"], body["timeout"] = r.partition, 0
-		s.post(s.route(r, "wait"), body, http.StatusOK, &result)
+		s.post(s.route(reader{"", r.group}, "wait"), body, http.StatusOK, &result)
 		s.m.seen["wait "+result.State]++
 		return result.State
 	}
@@ -94,7 +94,7 @@ func (m *model) pausedForGood(r reader) bool {
 func (s *machine) beginWait() {
 	r := s.target(false)
 	at := position{r, s.m.next(r) + s.number("ahead", 0, 2)}
-	path, body := s.route(r, "wait"), fmt.Sprintf(`{"partition":%q,"offset":%d,"timeout":600000}`, r.partition, at.offset)
+	path, body := s.route(reader{"", r.group}, "wait"), fmt.Sprintf(`{"partition":%q,"offset":%d,"timeout":600000}`, r.partition, at.offset)
 	s.waits.Go(func() {
 		if res, err := s.b.Call(s.ctx, http.MethodPost, path, []byte(body)); err == nil && gjson.GetBytes(res.Body, "state").Str == "completed" {
 			s.reported.Store(at, true)

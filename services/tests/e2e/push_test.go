@@ -29,7 +29,7 @@ func TestPushReturnsOneResultPerItem(t *testing.T) {
 	items := a.Objects(t)
 	require.Len(t, items, 3)
 	for i, item := range items {
-		requireKeys(t, item, "index", "message_id", "transaction_id", "queueName", "status")
+		requireKeys(t, item, "index", "message_id", "transaction_id", "queueName", "status", "offset", "partitionId")
 		require.InDelta(t, i, item["index"], 0)
 		requireUUIDv7(t, item["message_id"].(string))
 	}

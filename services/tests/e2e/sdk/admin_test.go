@@ -300,3 +300,22 @@ func TestDeadLettersAreReplayedAndDeleted(t *testing.T) {
 	}
 	assert.Empty(t, listed(t, a.DeadLetters(ctx, filter)))
 }
+
+func TestWaitingForAGroup(t *testing.T) {
+	a := administer(t)
+	pushed, err := a.Push(t.Context(), client.Outgoing{Queue: a.queue, Partition: "p", Payload: 0}, client.Outgoing{Queue: a.queue, Partition: "p", Payload: 1})
+	require.NoError(t, err)
+	wait := func(o client.WaitOptions) client.WaitState {
+		state, err := a.Wait(t.Context(), a.queue, "g", o)
+		require.NoError(t, err)
+		return state
+	}
+	require.Equal(t, client.WaitTimeout, wait(client.WaitOptions{Message: &pushed[0], Timeout: -1}))
+	a.settle("g", "p", 1, client.AckCompleted)
+	require.Equal(t, client.WaitCompleted, wait(client.WaitOptions{Message: &pushed[0]}))
+	require.Equal(t, client.WaitTimeout, wait(client.WaitOptions{Partition: "p", Timeout: time.Millisecond}))
+	a.settle("g", "p", 1, client.AckDeadLetter)
+	require.Equal(t, client.WaitSkipped, wait(client.WaitOptions{}))
+	_, err = a.Wait(t.Context(), a.queue, "g", client.WaitOptions{Message: &client.PushResult{}})
+	require.ErrorIs(t, err, client.ErrInvalid)
+}
