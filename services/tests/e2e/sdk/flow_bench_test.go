@@ -121,7 +121,7 @@ func BenchmarkFlowSpentPartitions(b *testing.B) {
 				}
 			})()
 			harness.Eventually(b, time.Minute, "each has a cursor", func() bool { return first.Load() == int64(spent) })
-			r.brokers.DB.Exec(b, `UPDATE queen.log_consumers SET limited_until = now() + interval '1000010000 s'`) // as after the whole burst
+			r.brokers.DB.Exec(b, `UPDATE queen.log_consumers SET limited_until = now() + interval '1000 s'`) // as after the whole burst
 			r.fill("spent", spent, 1)
 			b.ReportMetric(r.idleTransactions(), "idle-transactions/s")
 			feeding.Store(true)
