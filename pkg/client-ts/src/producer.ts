@@ -259,7 +259,12 @@ function applyResults(batch: Pending[], results: ItemResult[]): void {
     if (pending.partition.error) return;
     if (status === "queued" || status === "buffered" || status === "duplicate") {
       pending.settled = true;
-      return pending.resolve({ status, id, transactionId: pending.transactionId, ...(partitionId && { partitionId, offset }) });
+      return pending.resolve({
+        status,
+        id,
+        transactionId: pending.transactionId,
+        ...(partitionId && { partitionId, offset }),
+      });
     }
     const message = [error ?? "the message was not stored", detail].filter(Boolean).join(": ");
     // If a later message is stored, a retry would put this one behind it.

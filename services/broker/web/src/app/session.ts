@@ -9,7 +9,8 @@ export type Identity = Schema<"Identity">;
  * "installation" to read it and "installation-admin" if it is an admin route. The last two are for a route
  * that covers all queues of the tenant.
  */
-export type Access = "read-only" | "write-only" | "read-write" | "admin" | "installation" | "installation-admin" | "tenant-write" | "tenant-admin";
+export type Access =
+  "read-only" | "write-only" | "read-write" | "admin" | "installation" | "installation-admin" | "tenant-write" | "tenant-admin";
 
 export function allows(identity: Identity, access: Access): boolean {
   const has = (...roles: Identity["roles"]) => identity.roles.some((role) => role === "admin" || roles.includes(role));

@@ -113,7 +113,12 @@ export default async function setUp(): Promise<() => Promise<void>> {
     const database = await dev.until((output) => /PostgreSQL is up at (\S+),[^]*Queen is ready/.exec(output)?.[1]);
 
     const secret = randomBytes(32).toString("hex");
-    const secure = await startBroker(database, { JWT_ENABLED: "true", JWT_SECRET: secret, JWT_CLOCK_SKEW: "0", JWT_QUEUES_CLAIM: "queues" });
+    const secure = await startBroker(database, {
+      JWT_ENABLED: "true",
+      JWT_SECRET: secret,
+      JWT_CLOCK_SKEW: "0",
+      JWT_QUEUES_CLAIM: "queues",
+    });
     running.push(secure);
     const started: Stack = {
       url: `http://127.0.0.1:${port}`,

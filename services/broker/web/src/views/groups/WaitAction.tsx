@@ -27,8 +27,8 @@ export function WaitAction({ group, queue }: { group: string; queue: string }) {
         const [{ pending }] = await currentGroup(group, queue);
         return (
           <p>
-            Waits up to {waitSeconds} seconds until the group has passed its <strong>{counted(pending, "pending message")}</strong>.
-            Later pushes do not count, and nothing is changed.
+            Waits up to {waitSeconds} seconds until the group has passed its{" "}
+            <strong>{counted(pending, "pending message")}</strong>. Later pushes do not count, and nothing is changed.
           </p>
         );
       }}
