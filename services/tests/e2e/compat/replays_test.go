@@ -13,11 +13,7 @@ import (
 func TestReleasedBrokersServeAReplayOnlyToItsGroup(t *testing.T) {
 	t.Parallel()
 	eachRelease(t, 7, func(t *testing.T, released version) {
-		db := harness.NewDatabaseFor(t, false)
-		released.Migrate(t, db, true)
-		old := released.StartBroker(t, db)
-		current.Migrate(t, db, false)
-		b := current.StartBroker(t, db)
+		old, b := brokersSideBySide(t, released)
 		id := old.PushTogether(t, "q", "p", 1)[0]
 		old.AckOK(t, "billing", pop(t, old, "q", "consumerGroup=billing").Acks("completed")...)
 		old.AckOK(t, "mailer", pop(t, old, "q", "consumerGroup=mailer").Acks("dlq")...)
@@ -37,17 +33,13 @@ func TestReleasedBrokersServeAReplayOnlyToItsGroup(t *testing.T) {
 func TestReleasedBrokersFollowTheDefaultsOfNewQueues(t *testing.T) {
 	t.Parallel()
 	eachRelease(t, 7, func(t *testing.T, released version) {
-		key := "QUEEN_ENCRYPTION_KEY=" + strings.Repeat("ab", 32)
-		db := harness.NewDatabaseFor(t, false)
-		released.Migrate(t, db, true)
-		old := released.StartBroker(t, db, key)
-		current.Migrate(t, db, false)
-		response := current.StartBroker(t, db, key).Put(t, "/api/v1/queue-defaults", `{"options":{"encryptionEnabled":true,"maxDeliveries":5}}`)
+		old, b := brokersSideBySide(t, released, "QUEEN_ENCRYPTION_KEY="+strings.Repeat("ab", 32))
+		response := b.Put(t, "/api/v1/queue-defaults", `{"options":{"encryptionEnabled":true,"maxDeliveries":5}}`)
 		require.Equal(t, http.StatusOK, response.Status, response)
 
 		old.PushTogether(t, "pushed", "p", 1)
 		old.Configure(t, "configured", `{"leaseTime":9}`)
-		require.Equal(t, 2, harness.Value[int](t, db, `SELECT count(*) FROM queen.queues WHERE max_deliveries = 5`))
-		require.Equal(t, 1, harness.Value[int](t, db, `SELECT count(key_id) FROM queen.log_segments`))
+		require.Equal(t, 2, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.queues WHERE max_deliveries = 5`))
+		require.Equal(t, 1, harness.Value[int](t, b.DB, `SELECT count(key_id) FROM queen.log_segments`))
 	})
 }

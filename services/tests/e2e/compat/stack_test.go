@@ -50,6 +50,16 @@ func (s *stack) logs() map[string]string {
 	return map[string]string{"broker": s.broker.Log(), "maintainer": s.maintainer.Log(), "sweeper": s.sweeper.Log()}
 }
 
+// brokersSideBySide returns a released broker that has run through the upgrade, and a new one.
+func brokersSideBySide(t *testing.T, released version, env ...string) (old, b *harness.Broker) {
+	t.Helper()
+	db := harness.NewDatabaseFor(t, false)
+	released.Migrate(t, db, true)
+	old = released.StartBroker(t, db, env...)
+	current.Migrate(t, db, false)
+	return old, current.StartBroker(t, db, env...)
+}
+
 // post requires a 2xx response and returns its body.
 func post(t *testing.T, b *harness.Broker, path, body string) object {
 	t.Helper()
