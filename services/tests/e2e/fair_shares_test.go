@@ -57,6 +57,17 @@ func TestSharesAreServedByTheirWeights(t *testing.T) {
 	}
 }
 
+func TestAMetricCountsTheSharesWithMessages(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t, "QUEEN_HOTLIST=true")
+	o := operator{t, b, "jobs", "g"}
+	b.Configure(t, o.queue, `{"fairnessSeparator":"/"}`)
+	o.fillShare("a", 3)
+	o.fillShare("b", 3)
+	o.next()
+	harness.Eventually(t, 30*time.Second, "two shares", func() bool { return b.Metric(t, "queen_hotlist_shares") == 2 })
+}
+
 func TestBadFairnessOptionsAreRejectedOrReported(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
