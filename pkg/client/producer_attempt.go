@@ -78,7 +78,7 @@ func splitPoint(records []*producerRecord, err error) int {
 	if errors.Is(err, ErrInvalid) || errors.Is(err, ErrTooLarge) {
 		return len(records) / 2
 	}
-	if !isQueueFull(err) {
+	if !isQueueFull(err) && !errors.Is(err, ErrForbidden) { // these can be caused by one of the queues
 		return 0
 	}
 	slices.SortStableFunc(records, func(a, b *producerRecord) int { return strings.Compare(a.item.queue, b.item.queue) })

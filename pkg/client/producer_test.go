@@ -262,6 +262,25 @@ func TestProducerServesOtherQueuesWhileOneIsFull(t *testing.T) {
 	})
 }
 
+func TestAForbiddenQueueFailsOnlyItsOwnMessages(t *testing.T) {
+	producerTest(t, ProducerConfig{MaxRequests: 1}, func(t *testing.T, p *Producer, m *pushMock) {
+		m.reject = func(items []mockItem) int {
+			if slices.ContainsFunc(items, func(item mockItem) bool { return item.Queue == "other" }) {
+				return http.StatusForbidden
+			}
+			return 0
+		}
+		var results []*error
+		for i, queue := range []string{"a", "a", "other", "z", "a", "other"} {
+			results = append(results, produceTo(t, p, queue, "p", i))
+		}
+		require.NoError(t, p.Flush(t.Context()))
+		require.ErrorIs(t, *results[2], ErrForbidden)
+		require.ErrorIs(t, *results[5], ErrForbidden)
+		require.Equal(t, map[string][]string{"a/p": {"0", "1", "4"}, "z/p": {"3"}}, m.stored)
+	})
+}
+
 func TestProducerOutlivesAnOutageUpToTheTimeout(t *testing.T) {
 	for outage, want := range map[time.Duration]error{DefaultDeliveryTimeout - 2*maxBackoff: nil, time.Hour: ErrDeliveryTimeout} {
 		producerTest(t, ProducerConfig{}, func(t *testing.T, p *Producer, m *pushMock) {
