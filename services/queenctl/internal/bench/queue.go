@@ -19,7 +19,7 @@ func (r *run) checkRole(ctx context.Context, c *client.Client) error {
 	}
 	_, err := c.DeleteQueue(ctx, r.name())
 	if errors.Is(err, client.ErrForbidden) {
-		return fmt.Errorf("the test needs the role admin to delete its queue or its group: %w", err)
+		return fmt.Errorf("the test could not delete its queue or its group, which needs the role admin for that queue: %w", err)
 	}
 	return err
 }

@@ -88,7 +88,7 @@ func (a *app) printReport(report doctor.Report) error {
 	line(doctor.OK, strings.Join(report.Passed, ", "))
 	line("failed", strings.Join(report.Failed, ", "))
 	if len(report.Skipped) > 0 {
-		line("skipped", strings.Join(report.Skipped, ", ")+" (these need an admin token of the default tenant)")
+		line("skipped", strings.Join(report.Skipped, ", ")+" (these need an admin token for all queues of the default tenant)")
 	}
 	if len(report.Findings) == 0 {
 		text.WriteString("Nothing is wrong.\n")

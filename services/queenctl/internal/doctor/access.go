@@ -74,6 +74,7 @@ func (e *exam) token(ctx context.Context) {
 	const newToken = "Get a token from your issuer or from `queen-broker token --role admin`, and pass it to `queenctl login`, --token or QUEEN_TOKEN."
 	var me struct {
 		Roles     []string
+		Queues    []string // nil for all
 		ExpiresAt time.Time
 	}
 	err := e.client.Do(ctx, client.Request{Path: "/auth/me"}, &me)
@@ -86,7 +87,12 @@ func (e *exam) token(ctx context.Context) {
 		e.fail(err)
 	case !slices.ContainsFunc(me.Roles, func(role string) bool { return role != "write-only" }):
 		e.add(Error, newToken, "The token's roles [%s] may read nothing, and the checks need at least read-only.", strings.Join(me.Roles, ", "))
+	case me.Queues != nil && len(me.Queues) == 0:
+		e.add(Error, newToken, "The token's list of queues is empty, so it may read nothing.")
 	case !me.ExpiresAt.IsZero() && time.Until(me.ExpiresAt) < tokenNotice:
 		e.add(Warning, newToken, "The token expires in %s.", output.Duration(max(time.Until(me.ExpiresAt), 0)))
+	}
+	if len(me.Queues) > 0 {
+		e.report.Notes = append(e.report.Notes, "The checks cover only the token's queues: "+strings.Join(me.Queues, ", ")+".")
 	}
 }

@@ -31,7 +31,8 @@ func (e *exam) askBroker(ctx context.Context, options client.FindingsOptions) {
 	default:
 		e.report.Findings = append(e.report.Findings, report.Findings...)
 		e.report.Passed = append(e.report.Passed, report.Passed...)
-		e.report.Suggestions, e.report.Notes, e.report.Skipped, e.report.Failed = report.Suggestions, report.Notes, report.Skipped, report.Failed
+		e.report.Notes = append(e.report.Notes, report.Notes...)
+		e.report.Suggestions, e.report.Skipped, e.report.Failed = report.Suggestions, report.Skipped, report.Failed
 	}
 }
 

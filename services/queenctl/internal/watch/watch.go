@@ -27,7 +27,21 @@ func (s Selector) Queues(ctx context.Context, c *client.Client) (names []string,
 			names = append(names, queue.Name)
 		}
 	}
+	if s.Queue != "" && len(names) == 0 {
+		return nil, checkAllowed(ctx, c, s.Queue)
+	}
 	return names, nil
+}
+
+// checkAllowed returns the broker's rejection if the token is limited to other queues. A list just leaves such a queue out.
+func checkAllowed(ctx context.Context, c *client.Client, queue string) error {
+	for _, err := range c.Groups(ctx, client.GroupFilter{Queue: queue}) {
+		if errors.Is(err, client.ErrForbidden) {
+			return err
+		}
+		break
+	}
+	return nil
 }
 
 // Read is [client.Client.Read] for all selected queues, of which there may be none. With Follow, it
