@@ -31,13 +31,22 @@ func TestTokenIsAcceptedUnderTheSameSettings(t *testing.T) {
 	broker, err := auth.New(cfg, nil)
 	require.NoError(t, err)
 
-	code, token, problems := runToken("--role read-only --role Write_Only --subject billing --queue a --queue b.* --ttl 3650d --tenant " + tenant)
+	code, token, problems := runToken("--role read-only --role Write_Only --subject billing --queue a,c --queue b.* --ttl 3650d --tenant " + tenant)
 	require.Equal(t, exitOK, code, problems)
 	caller, err := broker.Authenticate(t.Context(), http.Header{"Authorization": {token}})
 	require.NoError(t, err)
 	require.Equal(t, []any{"billing", entry.ReadOnly | entry.WriteOnly, tenant}, []any{caller.Subject, caller.Roles, caller.Tenant.String()})
-	require.Equal(t, []string{"a", "b.*"}, caller.Queues.Entries())
+	require.Equal(t, []string{"a", "c", "b.*"}, caller.Queues.Entries())
 	require.WithinDuration(t, time.Now().Add(maxTokenDays*day), caller.Expires, time.Hour)
+}
+
+func TestTheQueuesOfATokenReplaceNoOtherClaim(t *testing.T) {
+	for _, claim := range []string{"role", "exp", "sub"} {
+		configtest.Environment(t, []string{"JWT_"}, "JWT_ENABLED", "true", "JWT_SECRET", testSecret, "JWT_QUEUES_CLAIM", claim)
+		code, token, problems := runToken("--role read-only --queue admin")
+		require.Equal(t, []any{exitFailed, ""}, []any{code, token})
+		require.Contains(t, problems, "has another meaning")
+	}
 }
 
 func TestTokenNamesWhatIsWrong(t *testing.T) {

@@ -137,7 +137,7 @@ func (r *recorder) rejection(e *client.Error) error {
 	case e.StatusCode == http.StatusUnauthorized:
 		return fmt.Errorf("access denied (401): %s; pass a valid token with --token or QUEEN_TOKEN", cmp.Or(text, r.kind()))
 	case e.StatusCode == http.StatusForbidden:
-		return fmt.Errorf("access denied (403): %s; the check needs a token with the admin role (--token or QUEEN_TOKEN)", cmp.Or(text, r.kind()))
+		return fmt.Errorf("access denied (403): %s; the check needs a token with the admin role, for all queues (--token or QUEEN_TOKEN)", cmp.Or(text, r.kind()))
 	case e.StatusCode == http.StatusBadRequest && text == "" && bytes.Contains(e.Body, []byte("HTTPS")):
 		// Go's server and nginx say so in the body.
 		return errors.New("this port expects TLS: use a URL that begins with https://")

@@ -85,10 +85,27 @@ const CodeQueueNotAllowed = "queue_not_allowed"
 func (c *Caller) CheckQueues(queues ...string) error {
 	for _, queue := range queues {
 		if !c.Queues.Has(queue) {
-			return OutsideQueues("%.255q is not among them", queue)
+			return OutsideQueues("%.255q is not among them; %s", queue, c.Queues.describe())
 		}
 	}
 	return nil
+}
+
+// CheckNamespace is like CheckQueues for the namespace of keys.
+func (c *Caller) CheckNamespace(namespace string) error {
+	if !c.Queues.Has(namespace) {
+		return OutsideQueues("the same list applies to the namespace of keys %.255q; %s", namespace, c.Queues.describe())
+	}
+	return nil
+}
+
+// describe says in an error what the list allows.
+func (l *QueueList) describe() string {
+	const shown = 8
+	if len(l.entries) > shown {
+		return fmt.Sprintf("it may use %q and %d more", l.entries[:shown], len(l.entries)-shown)
+	}
+	return fmt.Sprintf("it may use %q", l.entries)
 }
 
 // CheckQueuesOf is like CheckQueues for the items of a request.
@@ -130,15 +147,19 @@ func checkPartitions[T any](ctx context.Context, c *Call, items []T, partitionID
 	return c.CheckIDs(ctx, ids...)
 }
 
-// CheckKeyOperations is like CheckQueues for the namespaces in a JSON array of operations on keys, which may be nil.
-func (c *Caller) CheckKeyOperations(ops []byte) error { return c.checkOperations(ops, "ns") }
+// CheckKeyOperations is like CheckNamespace for a JSON array of operations on keys, which may be nil.
+func (c *Caller) CheckKeyOperations(ops []byte) error {
+	return c.checkOperations(ops, "ns", c.CheckNamespace)
+}
 
 // CheckTimerOperations is like CheckKeyOperations for the queues of timers.
-func (c *Caller) CheckTimerOperations(ops []byte) error { return c.checkOperations(ops, "queue") }
+func (c *Caller) CheckTimerOperations(ops []byte) error {
+	return c.checkOperations(ops, "queue", func(queue string) error { return c.CheckQueues(queue) })
+}
 
 // checkOperations checks every occurrence of the member, because the database could use any. It rejects an
 // operation without the member by itself.
-func (c *Caller) checkOperations(ops []byte, member string) error {
+func (c *Caller) checkOperations(ops []byte, member string, check func(string) error) error {
 	if c.Queues == nil || ops == nil {
 		return nil
 	}
@@ -158,7 +179,7 @@ func (c *Caller) checkOperations(ops []byte, member string) error {
 			if err != nil {
 				return Invalid("operations: %s must be a string", member)
 			}
-			return c.CheckQueues(string(text))
+			return check(string(text))
 		})
 	})
 }

@@ -32,6 +32,8 @@ test("a token for some queues opens every view and sees no other queue", async (
   const [mine, other] = [unique("mine"), unique("other")];
   for (const queue of [mine, other]) await api.deadLetter(queue, "ann", "billing", "card declined");
   await api.refreshStats();
+  const forbidden: string[] = [];
+  page.on("response", (response) => response.status() === 403 && forbidden.push(response.url()));
   await page.goto(`${stack().secureUrl}/#/queues`);
   await signIn(page, token("admin", { queues: [mine] }));
   await expect(page.getByText("some queues only")).toBeVisible();
@@ -42,6 +44,9 @@ test("a token for some queues opens every view and sees no other queue", async (
     await expect(page.getByText("Loading")).toHaveCount(0);
     await expect(page.getByText(other)).toHaveCount(0);
   }
+  await page.goto(`${stack().secureUrl}/#/`);
+  await expect(page.getByRole("heading", { name: "Wait until delivery" })).toBeVisible();
+  expect(forbidden).toEqual([]);
 });
 
 test("a read-only token sees the data and no action that changes it", async ({ page, context }) => {

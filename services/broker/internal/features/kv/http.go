@@ -177,7 +177,7 @@ func kvNames(c *httpapi.Exchange) (namespace, key string, err error) {
 		return "", "", err
 	}
 	key, err = kvName(c.Param("*"), reasonBadKey)
-	return namespace, key, cmp.Or(err, c.Call.CheckQueues(namespace))
+	return namespace, key, cmp.Or(err, c.Call.CheckNamespace(namespace))
 }
 
 func kvName(raw, reason string) (string, error) {
@@ -276,7 +276,7 @@ func (a *Routes) kvList(c *httpapi.Exchange) error {
 	}
 	c.Warn(warnings)
 	httpapi.WarnOfCondition(c)
-	if err := c.Call.CheckQueues(page.Namespace); err != nil {
+	if err := c.Call.CheckNamespace(page.Namespace); err != nil {
 		return err
 	}
 	if err := c.Call.Response.Reserve(c.Ctx(), a.Gate.Memory.MaxKVReadBytes); err != nil {

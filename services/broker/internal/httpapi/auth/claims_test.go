@@ -70,7 +70,6 @@ func TestRoleThatResemblesAListIsWarnedAbout(t *testing.T) {
 	}
 }
 
-// The UUIDs are those of Python's uuid.uuid5. If they changed, tenants would lose their data.
 func TestWhichClaimsLimitATokenToSomeQueues(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig()
@@ -89,6 +88,7 @@ func TestWhichClaimsLimitATokenToSomeQueues(t *testing.T) {
 	}
 }
 
+// The UUIDs are those of Python's uuid.uuid5. If they changed, tenants would lose their data.
 func TestTenantFromAName(t *testing.T) {
 	t.Parallel()
 	const defaultTenant = "00000000-0000-0000-0000-000000000001"

@@ -46,6 +46,8 @@ func (c Config) Sign(g Grant, now time.Time) (string, error) {
 		return "", errors.New("JWT_SECRET is not set; with public keys, tokens come from their issuer")
 	case g.Queues != nil && c.QueuesClaim == "":
 		return "", errors.New("JWT_QUEUES_CLAIM is not set, so brokers would let the token use all queues")
+	case g.Queues != nil && slices.Contains(c.otherClaims(), c.QueuesClaim):
+		return "", fmt.Errorf("JWT_QUEUES_CLAIM=%s names a claim that has another meaning; choose one of its own, such as queues", c.QueuesClaim)
 	case at < 0:
 		return "", fmt.Errorf("JWT_ALGORITHM=%s accepts no token that is signed with JWT_SECRET", c.Algorithm)
 	}
@@ -84,6 +86,11 @@ func (c Config) Sign(g Grant, now time.Time) (string, error) {
 		return "", fmt.Errorf("the token would have %d bytes, and at most %d are allowed", len(signed), MaxTokenBytes)
 	}
 	return signed, err
+}
+
+// otherClaims returns the claims that a broker reads besides the list of queues.
+func (c Config) otherClaims() []string {
+	return []string{"iss", "sub", "aud", "exp", "nbf", "iat", "jti", clientIDClaim, c.RolesClaim, c.RolesArrayClaim, c.TenantClaim}
 }
 
 func (c Config) roleClaim(roles entry.Roles) (map[string]any, error) {

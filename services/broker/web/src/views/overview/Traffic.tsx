@@ -10,11 +10,11 @@ import { Backlog } from "../backlog/Backlog";
 import { lastSeconds, RangeTabs, useRange } from "./range";
 
 /** The sums over all queues ignore filters, so a filter that matches nothing saves a row for each namespace. */
-const noQueue = " ";
+const noNamespace = " ";
 
 async function load(seconds: number, queue?: string) {
   const { buckets, bucketMinutes, rows, tenant } = await api.get("/api/v1/analytics/workload", {
-    query: { ...lastSeconds(seconds), groupBy: "queue", queue: queue ?? noQueue },
+    query: { ...lastSeconds(seconds), groupBy: "queue", queue, namespace: queue === undefined ? noNamespace : undefined },
   });
   const series = (queue === undefined ? tenant : rows[0])?.series;
   // The window covers only a part of its first and last points, which would look like a drop.
