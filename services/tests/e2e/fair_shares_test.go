@@ -57,6 +57,29 @@ func TestSharesAreServedByTheirWeights(t *testing.T) {
 	}
 }
 
+// A worker with slow handlers takes a batch, handles the first messages and hands the others back.
+func TestAShareIsNotChargedForWhatAWorkerHandsBack(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t, "QUEEN_HOTLIST=true")
+	o := operator{t, b, "jobs", "g"}
+	b.Configure(t, o.queue, `{"fairnessSeparator":"/"}`)
+	o.fillShare("flat", 500)
+	for p := range 5 {
+		b.PushTogether(t, o.queue, fmt.Sprint("deep/", p), 200)
+	}
+	handled := map[bool]int{}
+	for range 90 {
+		got := b.Pop(t, o.queue, o.query("batch=50&partitions=1&wait=true"))
+		acks := got.Acks("completed")
+		if len(acks) > 2 {
+			acks = append(acks[:2], got.Messages[2].Ack("retry"))
+		}
+		b.AckOK(t, o.group, acks...)
+		handled[strings.HasPrefix(got.Messages[0].Partition, "deep/")] += min(len(acks), 2)
+	}
+	require.InDelta(t, handled[false], handled[true], 6)
+}
+
 func TestAMetricCountsTheSharesWithMessages(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t, "QUEEN_HOTLIST=true")

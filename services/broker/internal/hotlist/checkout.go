@@ -89,12 +89,12 @@ type taken struct {
 	result    int16 // index of its Result, or none
 }
 
-// messages returns how many the claim has taken from the partition. results is nil if it was abandoned.
-func (t *taken) messages(results []Result) int {
+// resultIn returns the partition's result, or nil. results is nil if the checkout was abandoned.
+func (t *taken) resultIn(results []Result) *Result {
 	if t.result == none || results == nil {
-		return 0
+		return nil
 	}
-	return results[t.result].Count
+	return &results[t.result]
 }
 
 // Push is a write that has not committed yet, and that a claim in the same transaction will see.
@@ -198,7 +198,7 @@ func (c *Checkout) add(i int32, now int64, o *deferral) {
 	s.leave(i)
 	s.enter(x, inflight, now)
 	if s.shares != nil {
-		s.shares.serve(i)
+		s.shares.serve(i, len(c.taken) == 0)
 	}
 	x.pending = 0
 	x.flags &^= fresh | promoted
@@ -295,7 +295,7 @@ func (c *Checkout) checkIn(results []Result, abandoned bool) {
 	for n := range c.taken {
 		t := &c.taken[n]
 		if s.shares != nil {
-			s.shares.charge(t.partition, t.messages(results)-1)
+			s.shares.claimed(t.partition, t.resultIn(results))
 		}
 		switch {
 		case !abandoned && t.result != none:

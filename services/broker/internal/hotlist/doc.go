@@ -83,8 +83,9 @@
 //
 // With a fairnessSeparator, each share has a ready list of its own, and a checkout takes from the share whose turn is
 // earliest. A turn is a virtual time that advances by the share's messages divided by its weight. A checkout counts one
-// message for each partition, and the check-in corrects that. A share that becomes ready starts no earlier than the turn that
-// was served last, so it saves up nothing. A share is forgotten when all its slots are idle, which bounds their memory
+// message for each partition, and the check-in corrects that. An ack on this broker takes back the messages that it leaves.
+// A share that becomes ready starts no earlier than the turn with which
+// the last checkout began, so it saves up nothing. A share is forgotten when all its slots are idle, which bounds their memory
 // by that of the partitions with messages. It is kept while they are leased, so the weight of a single partition counts too.
 //
 // # Rate limits

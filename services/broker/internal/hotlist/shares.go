@@ -5,6 +5,8 @@ import (
 	stdheap "container/heap"
 	"strings"
 
+	"github.com/google/uuid"
+
 	"github.com/queenmq/queen/services/broker/internal/queues"
 )
 
@@ -19,17 +21,24 @@ type share struct {
 	index int32   // its position in the heap, or none
 }
 
+// member is what the shares know of one slot.
+type member struct {
+	*share           // nil for an idle slot
+	end        int64 // the last offset of its latest claim
+	refundable int   // the messages of that claim but the first
+}
+
 // shares serves the shares of a ring in weighted turns. The package comment describes the method. slotSet.mu protects it.
 type shares struct {
 	queues.Fairness
 	byName  map[string]*share
-	bySlot  vector[*share] // nil for an idle slot
-	waiting shareHeap      // those with ready slots
-	now     float64        // the turn that was served last
+	bySlot  vector[member]
+	waiting shareHeap // those with ready slots
+	now     float64   // the turn with which the last checkout began
 	order   uint64
 }
 
-func (f *shares) of(i int32) *share { return *f.bySlot.at(i) }
+func (f *shares) of(i int32) *share { return f.bySlot.at(i).share }
 
 func (f *shares) first() int32 {
 	if len(f.waiting) == 0 {
@@ -51,17 +60,17 @@ func (f *shares) join(i int32, partition string) {
 	if s == nil {
 		s = &share{readyList: emptyList, name: name, cost: 1 / float64(cmp.Or(f.Weights[name], 1)), index: none}
 		// Its first turn costs as much as any other. Otherwise a stream of new shares would keep the time from advancing.
-		s.turn = f.time() + s.cost
+		s.turn = f.now + s.cost
 		f.byName[name] = s
 	}
 	s.slots++
-	*f.bySlot.at(i) = s
+	f.bySlot.at(i).share = s
 }
 
 // part removes a slot that has become idle from its share.
 func (f *shares) part(i int32) {
 	s := f.of(i)
-	*f.bySlot.at(i) = nil
+	*f.bySlot.at(i) = member{}
 	if s.slots--; s.slots == 0 {
 		delete(f.byName, s.name)
 	}
@@ -70,29 +79,65 @@ func (f *shares) part(i int32) {
 	}
 }
 
-// time returns the virtual time. Turns that a claim has not used are given back, so a waiting share can be before the last one.
-func (f *shares) time() float64 {
-	if len(f.waiting) == 0 {
-		return f.now
-	}
-	return min(f.now, f.waiting[0].turn)
-}
-
 // enqueue adds a share that has got a ready slot. It has saved up no turns in the meantime.
 func (f *shares) enqueue(s *share) {
 	f.order++
-	s.turn, s.order = max(s.turn, f.time()), f.order
+	s.turn, s.order = max(s.turn, f.now), f.order
 	stdheap.Push(&f.waiting, s)
 }
 
 func (f *shares) dequeue(s *share) { stdheap.Remove(&f.waiting, int(s.index)) }
 
-// serve counts a checkout as one message, because only the claim knows how many there are.
-func (f *shares) serve(i int32) {
+// serve counts a candidate as one message, because only the claim knows how many there are. Only the first of a
+// checkout sets the time, because the claim may not reach the others.
+func (f *shares) serve(i int32, first bool) {
 	s := f.of(i)
 	f.order++
-	f.now, s.order = s.turn, f.order
+	if s.order = f.order; first {
+		f.now = s.turn
+	}
 	f.charge(i, 1)
+}
+
+// claimed corrects the turn of a checkout by the result of its claim, which is nil if it has none.
+func (f *shares) claimed(i int32, r *Result) {
+	if r == nil || r.Count == 0 {
+		f.charge(i, -1)
+		return
+	}
+	m := f.bySlot.at(i)
+	m.end, m.refundable = r.BatchEnd, r.Count-1
+	f.charge(i, m.refundable)
+}
+
+// refund takes back the charge for the messages of a slot's latest claim that come after an offset.
+func (f *shares) refund(i int32, offset int64) {
+	if i < f.bySlot.n && f.of(i) != nil {
+		m := f.bySlot.at(i)
+		f.charge(i, -int(min(max(m.end-offset, 0), int64(m.refundable))))
+		m.refundable = 0
+	}
+}
+
+// Refund reports that a group's lease has ended at an offset. The messages after it will be claimed again, and a share
+// that was charged for them every time would get far less than its weight.
+func (l *List) Refund(partition uuid.UUID, group string, offset int64) {
+	if l == nil {
+		return
+	}
+	l.locate(partition, func(q *queue, number int32) {
+		q.mu.RLock()
+		defer q.mu.RUnlock()
+		r := q.findLocked(group)
+		if r == nil || q.table.id(number) != partition {
+			return
+		}
+		r.set.mu.Lock()
+		defer r.set.mu.Unlock()
+		if r.set.shares != nil {
+			r.set.shares.refund(number, offset)
+		}
+	})
 }
 
 // charge moves the next turn of a slot's share by a number of messages, which may be negative.

@@ -134,3 +134,23 @@ func TestChangedFairnessAppliesToWhatIsWaiting(t *testing.T) {
 	change(queues.Fairness{})
 	require.ElementsMatch(t, []string{"a/2", "a/3", "b/1"}, b.drainAll())
 }
+
+// Under a rate limit, a claim takes one message and returns its other candidates.
+func TestSharesKeepTheirTurnsIfClaimsServeOnlyTheFirstCandidate(t *testing.T) {
+	t.Parallel()
+	for _, partitions := range []int{1, 10} {
+		b := setupFair(t, map[string]int{"few": 3})
+		b.markMany("many", 2000)
+		b.markMany("few", partitions)
+		got := map[string]int{}
+		for range 400 {
+			c := b.take(64)
+			partition := c.Partitions()[0]
+			c.Return([]Result{{Partition: partition, PartitionID: idOf(partition), Kind: Took, Count: 1, LastOffset: 1}})
+			b.Promote(idOf(partition), "g", CurrentLease)
+			share, _, _ := strings.Cut(partition, "/")
+			got[share]++
+		}
+		require.InDelta(t, 300, got["few"], 3, partitions)
+	}
+}

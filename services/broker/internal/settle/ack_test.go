@@ -181,6 +181,8 @@ func (b *bundle) Released(t, partition uuid.UUID, group, _, _, _ string, full bo
 	b.ended = append(b.ended, ended{t, partition, group, full})
 }
 
+func (b *bundle) Stopped(uuid.UUID, string, int64) {}
+
 func (b *bundle) Held(_, _ uuid.UUID, _, _, _ string, wait time.Duration) {
 	b.held = append(b.held, wait)
 }

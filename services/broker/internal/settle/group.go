@@ -237,11 +237,15 @@ func (s *Service) logFailure(ctx context.Context, step string, g *group, err err
 type Announcer interface {
 	Released(tenant, partition uuid.UUID, group, lease, queue, name string, full bool)
 	Held(tenant, partition uuid.UUID, group, queue, name string, wait time.Duration)
+	Stopped(partition uuid.UUID, group string, offset int64)
 }
 
 // Announce reports what an ack did to its partition, if it ended a lease or a wait. full is true if
 // every item was completed.
 func Announce(a Announcer, tenant uuid.UUID, at store.CursorKey, lease string, out *store.AckOutcome, full bool) {
+	if out.Released && !full {
+		a.Stopped(at.PartitionID, at.Group, out.Offset)
+	}
 	switch {
 	case out.Halted:
 		a.Held(tenant, at.PartitionID, at.Group, out.Queue, out.Partition, signal.NoEnd)

@@ -44,6 +44,8 @@ type HotList interface {
 	DropGroup(tenant uuid.UUID, queue, group string)
 	// Promote unparks a partition after a group's lease ended.
 	Promote(partition uuid.UUID, group string, lease hotlist.LeaseTag)
+	// Refund takes the messages after an offset out of the turns of their share.
+	Refund(partition uuid.UUID, group string, offset int64)
 	// Changed invalidates the settings of a queue, and DropQueue removes the queue.
 	Changed(tenant uuid.UUID, queue string)
 	DropQueue(tenant uuid.UUID, queue string)
@@ -74,6 +76,14 @@ func (l *Local) Pushed(tenant uuid.UUID, queue, partition string, count int, cla
 		return
 	}
 	l.Waker.Wake(tenant, queue, partition)
+}
+
+// Stopped handles a lease that has ended at an offset before its last. Peers are not told, because acks are forwarded
+// to the broker that made the claim.
+func (l *Local) Stopped(partition uuid.UUID, group string, offset int64) {
+	if l.HotList != nil {
+		l.HotList.Refund(partition, group, offset)
+	}
 }
 
 // Released wakes the pops that a lease was blocking. The hot list cannot do this alone, because

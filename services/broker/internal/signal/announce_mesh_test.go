@@ -56,6 +56,8 @@ func (b *broker) Repair(_ context.Context, _ uuid.UUID, q, g string) error {
 	return nil
 }
 
+func (b *broker) Refund(uuid.UUID, string, int64) {}
+
 func (b *broker) Promote(id uuid.UUID, g string, lease hotlist.LeaseTag) {
 	b.note("promote %d of %s, same lease %t", id[15], g, lease == hotlist.TagOf("lease"))
 }

@@ -54,6 +54,8 @@ func (h hotList) Repair(_ context.Context, _ uuid.UUID, q, g string) error {
 	h.note("hot repair %s of %s", g, q)
 	return errRepair
 }
+func (h hotList) Refund(uuid.UUID, string, int64) {}
+
 func (h hotList) Promote(id uuid.UUID, g string, _ hotlist.LeaseTag) {
 	h.note("hot promote %d of %s", id[15], g)
 }

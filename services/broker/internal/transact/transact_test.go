@@ -135,6 +135,8 @@ func (b *bundle) Released(t, partition uuid.UUID, _, _, _, _ string, full bool) 
 	}
 }
 
+func (b *bundle) Stopped(uuid.UUID, string, int64) {}
+
 func (b *bundle) Held(_, _ uuid.UUID, _, _, _ string, _ time.Duration) {}
 
 func (b *bundle) TimerDue(at time.Time, in time.Duration) { b.due = append(b.due, due{at, in}) }
