@@ -67,6 +67,7 @@ func (p *claim) handBack() []Ack { return p.afterProgress(p.messages[p.completed
 // the claim. It sends acks only between handlers, so it never waits for a handler's transaction.
 func (c *Consumer) process(p *claim) []Ack {
 	p.sliceBegan, p.writtenAt = time.Now(), time.Now()
+	p.singly = c.batches && p.lease.rateLimited && p.messages[0].DeliveryAttempt > 1 // see settle
 	for p.completed < len(p.messages) {
 		if p.late {
 			return p.handBack()
@@ -108,10 +109,24 @@ func (c *Consumer) settle(p *claim, call *handlerCall) (acks []Ack, ended bool) 
 		return nil, false
 	}
 	m := p.messages[min(failed, call.end-1)]
-	if !known && !own.released() && m.Outcome(p.ctx, call.err).Status != AckRetry {
-		c.log.WarnContext(p.ctx, "queen: a batch failed, so its messages are handled one at a time", "partition", m.Partition, "error", call.err)
-		p.singly, p.sliceBegan = true, time.Now() // What is handed back returns as a batch, and fails again.
-		return nil, false
+	if !known && !own.released() {
+		ack := m.Outcome(p.ctx, call.err)
+		divide := ack.Status != AckRetry
+		if divide {
+			c.log.WarnContext(p.ctx, "queen: a batch failed, so its messages are handled one at a time", "partition", m.Partition, "error", call.err)
+		}
+		if p.lease.rateLimited && p.completed < call.end-1 {
+			// Only a new delivery counts against the limit. An error on the last message says that all were begun.
+			first, last := p.messages[p.completed].Ack(AckRetry), p.messages[call.end-1].Ack(AckRetry)
+			if last.Error = "its batch failed"; !divide {
+				first.Delay, first.Error = ack.Delay, ack.Error
+			}
+			return p.afterProgress(first, last), true
+		}
+		if divide {
+			p.singly, p.sliceBegan = true, time.Now() // What is handed back returns as a batch, and fails again.
+			return nil, false
+		}
 	}
 	ack := c.outcome(p.ctx, m, call.err)
 	switch {

@@ -200,9 +200,10 @@ BEGIN
             CASE WHEN v_queue.on_exhausted = 'halt' THEN 0 END);
     END IF;
     IF v_queue.has_pauses AND v_end THEN
-        -- A retry without a delay or an error hands its own message back too.
-        c.limited_until := queen.log_refund_worker_v1(c, v_signal_off
-            - (v_signal = 'retry' AND p_delays[v_head] IS NULL AND COALESCE(p_errors[v_head], '') = '')::INT);
+        -- A retry without a delay hands its own message back too, but every message with an error was begun.
+        c.limited_until := queen.log_refund_worker_v1(c, GREATEST(
+            v_signal_off - (v_signal = 'retry' AND p_delays[v_head] IS NULL)::INT,
+            (SELECT max(u.off) FROM unnest(v_offs, p_errors) AS u (off, error) WHERE u.off >= v_signal_off AND u.error <> '')));
     END IF;
     IF v_counts <> '{}' THEN
         SELECT jsonb_object_agg(e.key, e.value), max(e.value::INT) INTO v_counts, v_max_retries

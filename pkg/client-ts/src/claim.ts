@@ -108,6 +108,7 @@ export class Claim implements Source {
    */
   async process(mustYield: (began: number, completed: number) => boolean): Promise<Ack[]> {
     let began = now();
+    this.#singly = this.settings.batches && this.lease.rateLimited && (this.messages[0].deliveryAttempt ?? 1) > 1;
     while (this.#completed < this.messages.length) {
       for (let turn; (turn = endOfLongTurn());) await turn;
       const first = this.#completed;
@@ -167,6 +168,11 @@ export class Claim implements Source {
       let text = divide ? "a batch failed, so its messages are handled one at a time" : "a handler failed";
       if (this.#completed >= call.end) text = "a handler failed after its ack had committed";
       this.settings.log("warn", text, { ...where, error: outcome.error }, deliberate || timedOut ? undefined : thrown);
+    }
+    if (this.lease.rateLimited && this.#completed < call.end - 1) {
+      // Only a new delivery counts against the limit. An error on the last message says that all were begun.
+      const first = { ...this.#ack(this.#completed, "retry"), ...(divide ? {} : outcome) };
+      return this.#afterProgress(first, { ...this.#ack(call.end - 1, "retry"), error: "its batch failed" });
     }
     this.#singly ||= divide;
     if (divide || this.#completed >= call.end) return undefined;

@@ -26,7 +26,7 @@ export class Lease {
     private readonly body: string,
     /** By this machine's clock, because the database's may differ. */
     public expires: number,
-    private readonly rateLimited = false,
+    readonly rateLimited = false,
   ) {}
 
   /** Whether a rate limit requires the messages that have not begun to be handed back. */

@@ -111,6 +111,8 @@ class Claim:
     def next_call(self, hand_back: bool) -> Call | None:
         """Returns the call for the next messages, or ends the claim."""
         first = self.completed
+        if self._settings.batches and self.lease.rate_limited and self.messages[0].get("deliveryAttempt", 1) > 1:
+            self._singly = True
         # A message that has failed before would probably fail its batch again.
         together = self._settings.batches and not self._singly and attempt_of(self.messages[first]) == 1
         # The call is set before the check, so that lose() cannot miss it.
@@ -167,6 +169,11 @@ class Claim:
             self._settings.log(
                 "warning", text, None if deliberate or timed_out else error, **where, error=describe(blamed)
             )
+        if self.lease.rate_limited and self.completed < call.end - 1:
+            # Only a new delivery counts against the limit. An error on the last message says that all were begun.
+            first = ack_of(self.messages[self.completed], "retry") | ({} if divide else outcome)
+            last = ack_of(self.messages[call.end - 1], "retry") | {"error": "its batch failed"}
+            return self._after_progress(first, last)
         if divide or self.completed >= call.end:
             # What is handed back now would return as a batch, and fail again.
             self._singly, self.slice_began = self._singly or divide, monotonic()

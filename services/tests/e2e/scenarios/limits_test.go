@@ -29,3 +29,20 @@ func lateUnderALimit(r *run) {
 	r.awaitNewPartition()
 	require.Equal(r.t, "0 1 2", r.handled("p"))
 }
+
+// batchUnderALimit ends the first batch with the step. Handlers must get no more messages than the limit allows.
+func batchUnderALimit(end step) func(*run) {
+	return func(r *run) {
+		r.fill(4, "p")
+		r.ok(r.admin.SetLimits(r.t.Context(), r.queue, group, client.Limits{PartitionRatePerSecond: 0.0001, PartitionBurst: 7}))
+		r.start(func(c *call) step {
+			if len(c.batch) == 4 {
+				return end
+			}
+			return complete(c)
+		}, consumer{Batch: true})
+		r.awaitCommitted(2, "p")
+		r.awaitNewPartition()
+		require.Equal(r.t, "0123 0 1 2", r.handled("p"))
+	}
+}

@@ -32,6 +32,8 @@ func scenarios() []scenario {
 		{"a pause of the group", nil, pause("", 0)},
 		{"a pause of a partition", nil, pause("a", 1)},
 		{"a slow handler under a rate limit", nil, lateUnderALimit},
+		{"an error in a batch under a rate limit", nil, batchUnderALimit(step{Op: opFail, Error: "bank"})},
+		{"RetryAfter in a batch under a rate limit", nil, batchUnderALimit(step{Op: opRetryAfter, DelayMs: 1})},
 		{"a stop", nil, stop(false)},
 		{"a stop that cancels", nil, stop(true)},
 		{"a rejected consumer", nil, rejectedConsumer},
