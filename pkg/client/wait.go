@@ -33,7 +33,7 @@ type WaitOptions struct {
 	// Partition limits the wait to all that it holds now, and with Offset to one message.
 	Partition string
 	Offset    *int64
-	// Timeout is at most an hour. With one below a millisecond, the call returns the present state.
+	// Timeout is at most an hour, and zero means [DefaultWaitTimeout]. With a negative one, the call returns the present state.
 	Timeout time.Duration
 }
 

@@ -50,8 +50,9 @@ BEGIN
         RETURN;
     END IF;
     IF p_pid IS NOT NULL THEN
-        SELECT p.id, CASE WHEN p.name <> p_partition THEN 'no partition' END INTO v_pid, r_state
-        FROM queen.log_partitions AS p WHERE p.id = p_pid AND p.queue_id = q.id;
+        SELECT p.id, CASE WHEN p.queue_id <> q.id OR p.name <> p_partition THEN 'no partition' END INTO v_pid, r_state
+        FROM queen.log_partitions AS p
+        WHERE p.id = p_pid AND EXISTS (SELECT FROM queen.queues AS x WHERE x.id = p.queue_id AND x.tenant_id = p_tenant);
         r_state := CASE WHEN FOUND THEN r_state ELSE 'skipped' END;
     ELSIF p_partition IS NOT NULL THEN
         SELECT p.id INTO v_pid FROM queen.log_partition_named_v1(q.id, p_partition) AS p;

@@ -132,6 +132,7 @@ func TestALimitedTokenCannotReachASecondQueueFromItsOwn(t *testing.T) {
 		{"POST /streams/v1/queries", "", `{"name":"theirs","source_queue":"{queue}","config_hash":"new","reset":true}`},
 		{"POST /streams/v1/cycle", "", cycle + `"push_items":[` + other + `]}`},
 		{"POST /streams/v1/state/get", "", `{"query_id":"` + query + `","partition_id":"{partitionId}"}`},
+		{"POST /api/v1/consumer-groups/{group}/queues/{queue}/wait", "", `{"partitionId":"` + foreign.PartitionID + `","offset":0,"timeout":0}`},
 		{"GET /api/v1/analytics/backlog", "", ""},
 		{"GET /api/v1/analytics/backlog", "Queue=other", ""},
 		{"GET /api/v1/partitions/messages", "Queue=other&partition=p", ""},
@@ -139,8 +140,6 @@ func TestALimitedTokenCannotReachASecondQueueFromItsOwn(t *testing.T) {
 		res := ids.send(t, limited, a)
 		assert.Equal(t, http.StatusForbidden, res.Status, "%v: %s", a, res)
 	}
-	wait := attempt{"POST /api/v1/consumer-groups/{group}/queues/{queue}/wait", "", `{"partitionId":"` + foreign.PartitionID + `","offset":0,"timeout":0}`}
-	require.JSONEq(t, `{"state":"skipped"}`, string(ids.send(t, limited, wait).Body), "as for an unknown partition")
 	require.Equal(t, before, tenantRows(t, b.DB, harness.DefaultTenant))
 }
 

@@ -166,11 +166,16 @@ func TestBadWaitsAreRejected(t *testing.T) {
 	for body, text := range map[string]string{
 		`{"offset":0}`: "partition", `{"partition":""}`: "leave it out", `{"partition":"p","offset":-1}`: "offset", `{"partitionId":"p"}`: "UUID",
 		`{"timeout":3600001}`: "3600000", `{"timeout":-1}`: "timeout", `{"timeoutMs":1}`: "timeout", `{"partitions":["p"]}`: "partition",
+		`{"partitionId":null,"offset":null}`: "delayed or buffered",
 	} {
 		require.Contains(t, o.want(http.StatusBadRequest, "", "wait", body)["error"], text, body)
 	}
 	o.want(http.StatusNotFound, "", "wait", `{"partition":"other"}`)
 	o.want(http.StatusNotFound, "", "wait", `{"partition":"other","partitionId":"`+o.b.DB.PartitionID(t, o.queue, "p")+`"}`)
+	o.b.PushEach(t, o.queue+"-other", "p", 1)
+	o.want(http.StatusNotFound, "", "wait", `{"offset":0,"partitionId":"`+o.b.DB.PartitionID(t, o.queue+"-other", "p")+`"}`)
+	require.Equal(t, "timeout", o.stateOf(`"partition":null,"partitionId":null,"offset":null`))
+	require.Equal(t, "timeout", o.stateOf(`"partition":"p","offset":0.0`))
 	require.Equal(t, "skipped", o.stateOf(`"partition":"p","offset":0,"partitionId":"00000000-0000-4000-8000-000000000000"`), "an earlier partition of that name")
 	operator{t, o.b, o.queue + "-missing", "g"}.want(http.StatusNotFound, "", "wait", "")
 	operator{t, o.b, o.queue, "__sqs__"}.want(http.StatusBadRequest, "", "wait", "")

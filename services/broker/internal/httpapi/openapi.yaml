@@ -1649,7 +1649,7 @@ paths:
                 partitionId:
                   type: [string, "null"]
                   format: uuid
-                  description: From the result of a push, with or without `partition`. It tells apart partitions that had the same name.
+                  description: From the result of a push, with or without `partition`. It tells apart partitions that had the same name. Null needs the member `partition`.
                 offset: {type: [integer, "null"], format: int64, minimum: 0, description: It needs `partition` or `partitionId`.}
                 timeout: {type: [integer, "null"], minimum: 0, maximum: 3600000, description: In milliseconds. The default is 30000.}
             example: {partition: customer-7, offset: 41, timeout: 5000}
@@ -1672,7 +1672,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404":
-          description: There is no such queue, or no partition with that name.
+          description: There is no such queue or no partition with that name, or the id is that of another queue.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Error'}

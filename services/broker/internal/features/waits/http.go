@@ -69,6 +69,9 @@ func readRequest(body []byte) (req Request, _ error) {
 		if req.PartitionID = &id; err != nil {
 			f.Invalid("partitionId", "the UUID from the result of a push")
 		}
+	} else if f.Has("partitionId") && !f.Has(wire.KindPartition) {
+		// It was probably copied from a push without an offset, and the whole queue can be completed without that message.
+		f.Reject("partitionId", "is null, as for a message that is delayed or buffered; leave it out to wait for the whole queue")
 	}
 	if f.Given("offset") {
 		// The highest offset leaves room for the end of a range in SQL.

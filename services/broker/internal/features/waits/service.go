@@ -78,6 +78,11 @@ func (s *Service) Wait(ctx context.Context, call *entry.Call, req Request) (stat
 	if req.Group == store.SQSGroup {
 		return "", entry.Invalid("consumerGroup: " + store.SQSGroup + " completes messages in any order, so nothing can wait for it")
 	}
+	if req.PartitionID != nil {
+		if err := call.CheckIDs(ctx, *req.PartitionID); err != nil {
+			return "", err
+		}
+	}
 	deadline := time.Now().Add(req.Timeout)
 	w, err := s.begin(ctx, call.Tenant, req)
 	if err != nil {

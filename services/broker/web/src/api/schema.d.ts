@@ -8770,7 +8770,7 @@ export interface operations {
                     partition?: string | null;
                     /**
                      * Format: uuid
-                     * @description From the result of a push, with or without `partition`. It tells apart partitions that had the same name.
+                     * @description From the result of a push, with or without `partition`. It tells apart partitions that had the same name. Null needs the member `partition`.
                      */
                     partitionId?: string | null;
                     /**
@@ -8803,7 +8803,7 @@ export interface operations {
             400: components["responses"]["BadRequest"];
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
-            /** @description There is no such queue, or no partition with that name. */
+            /** @description There is no such queue or no partition with that name, or the id is that of another queue. */
             404: {
                 headers: {
                     [name: string]: unknown;
