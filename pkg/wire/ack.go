@@ -55,7 +55,7 @@ var (
 // unchanged, including members that their client library added to it.
 var poppedMembers = []string{
 	"id", "data", memberHeaders, "queue", "partition", "traceId", "producerSub", "createdAt", "deliveryAttempt", "attempt", "suspect",
-	"retryCount", "errorMessage",
+	"retryCount", "errorMessage", "replayOf",
 }
 
 // ackItemNames returns the members of an ack, plus the given ones.

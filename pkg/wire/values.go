@@ -118,7 +118,7 @@ func (f *Fields) Int(name string, fallback, lowest, highest int) int {
 	if !given {
 		return fallback
 	}
-	n, err := strconv.Atoi(text)
+	n, err := strconv.Atoi(strings.TrimSuffix(text, ".0")) // as Python writes the result of a division
 	if err != nil || n < lowest || n > highest {
 		f.Invalid(name, wholeNumber(lowest, highest))
 		return fallback
