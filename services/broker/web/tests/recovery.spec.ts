@@ -98,9 +98,18 @@ test("sets, shows and removes the rate limits of a group", async ({ page }) => {
 
   await main.getByRole("button", { name: "Rate limits" }).click();
   await expect(rate).toHaveValue("5");
+  await expect(dialog.getByLabel("Burst for each partition")).toHaveValue("");
+  await expect(dialog.getByLabel("Burst for the group")).toHaveValue("3");
   for (const input of await dialog.getByRole("spinbutton").all()) await input.fill("");
   await save("The group has no rate limits.");
   await expect(main).not.toContainText("More consumers cannot exceed that.");
+});
+
+test("a group that has only limits is not caught up", async ({ page }) => {
+  const queue = await waiting(["ada"]);
+  await api.call("PUT", `/api/v1/consumer-groups/crm/queues/${queue}/limits`, { ratePerSecond: 1 });
+  await page.goto(address("group", { queue, group: "crm" }));
+  await expect(page.getByRole("region", { name: "Summary" })).toContainText("Not started");
 });
 
 test("waits for a group, and says why it does not get through", async ({ page }) => {

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -64,12 +65,11 @@ hold over all brokers, and count redeliveries. A limit that you leave out is rem
 				return none, usagef("--%s is %s; it must be a number above 0, and 'queenctl pause' stops deliveries", name, text)
 			}
 		}
-		known := scope
-		if *allowNew {
-			known.Group = ""
-		}
-		if err := a.checkNames(cmd.Context(), known); err != nil {
+		if err := a.checkNames(cmd.Context(), client.Scope{Queue: scope.Queue}); err != nil {
 			return none, err
+		}
+		if err := a.checkGroup(cmd.Context(), scope); err != nil && !*allowNew {
+			return none, fmt.Errorf("%w; --allow-new accepts a group that has not popped yet", err)
 		}
 		return a.client.SetLimits(cmd.Context(), scope.Queue, scope.Group, limits)
 	})

@@ -39,6 +39,16 @@ a message, as for a dead letter, or if it is halted or paused, and 2 if the time
 		if f.Changed("offset") {
 			options.Offset = offset
 		}
+		switch {
+		case length > time.Hour:
+			return usagef("--for must be an hour at most")
+		case options.Offset != nil && scope.Partition == "":
+			return usagef("--offset needs --partition")
+		}
+		// A misspelled group would wait in silence, or succeed at once in an empty queue.
+		if err := a.checkQueueOfNewGroup(cmd.Context(), client.Scope{Queue: scope.Queue, Group: scope.Group}); err != nil {
+			return err
+		}
 		state, err := a.client.Wait(cmd.Context(), scope.Queue, scope.Group, options)
 		if err != nil {
 			return a.explainNotFound(cmd.Context(), scope, err)
@@ -51,7 +61,7 @@ a message, as for a dead letter, or if it is halted or paused, and 2 if the time
 		case state == client.WaitCompleted, state == client.WaitSkipped && *allowSkipped:
 			return nil
 		case state == client.WaitSkipped:
-			return usagef("%s has passed the messages, but has not completed all; see 'queenctl dlq list', or add --allow-skipped", what)
+			return usagef("%s has passed the messages, but has not completed all, as after a dead letter or a seek; --allow-skipped accepts that", what)
 		case state == client.WaitTimeout:
 			if err := a.checkGroup(cmd.Context(), scope); err != nil { // it may be misspelled
 				return err

@@ -24,12 +24,25 @@ func (p *parser) limits(f field) map[string]any {
 		rate, burst := limitOptions[i].name, limitOptions[i+1].name
 		_, hasRate := limits[rate]
 		if perSecond, ok := limits[rate].(float64); ok && limits[burst] == nil {
-			limits[burst] = max(math.Floor(perSecond), 1)
+			limits[burst] = defaultBurst(perSecond)
 		} else if !hasRate && limits[burst] != nil {
 			p.reject(set[burst].line, "%s needs %s", burst, rate)
 		}
 	}
 	return limits
+}
+
+func defaultBurst(rate float64) float64 { return max(math.Floor(rate), 1) }
+
+// withoutDefaultBursts lets the bursts follow when someone edits the rates in an exported file.
+func withoutDefaultBursts(l client.Limits) client.Limits {
+	if float64(l.Burst) == defaultBurst(l.RatePerSecond) {
+		l.Burst = 0
+	}
+	if float64(l.PartitionBurst) == defaultBurst(l.PartitionRatePerSecond) {
+		l.PartitionBurst = 0
+	}
+	return l
 }
 
 func (s *Step) planLimits(ctx context.Context, c *client.Client) error {
@@ -81,7 +94,7 @@ func DefineLimits(ctx context.Context, c *client.Client, queue string) (definiti
 			return nil, err
 		}
 		if group.Limits != (client.Limits{}) {
-			definitions = append(definitions, GroupDefinition{KindGroup, group.Name, queue, group.Limits})
+			definitions = append(definitions, GroupDefinition{KindGroup, group.Name, queue, withoutDefaultBursts(group.Limits)})
 		}
 	}
 	return definitions, nil

@@ -9,7 +9,7 @@ import (
 
 func TestLimitsAreSetShownAndDeleted(t *testing.T) {
 	o := withOrders(t)
-	o.sh("limits set orders --cg crm --rate 5", 1, `"crm"`)
+	o.sh("limits set orders --cg crm --rate 5", 1, `"crm"`, "--allow-new")
 	o.sh("limits set orders --cg crm --allow-new", 1, "--partition-rate")
 	o.sh("limits set orders --cg crm --allow-new --rate 0 --partition-rate 1", 1, "above 0")
 	o.sh("limits set orders --cg crm --allow-new --rate 1 --partition-burst 1", 1, "partitionRatePerSecond")
@@ -34,6 +34,7 @@ func TestLimitsAreAppliedAndExported(t *testing.T) {
 	require.Equal(t, "unchanged unchanged", results(c, file))
 	require.Equal(t, "created changed", results(other, c.ok(t, "queue", "export").stdout))
 	require.Equal(t, limits(c), limits(other))
+	require.NotContains(t, c.ok(t, "queue", "export").stdout, " burst:", "a default follows its rate")
 
 	c.PushTogether(t, "calls", "p", 2)
 	require.Equal(t, "created", results(c, "{"+group+", start-at: end}"), "a limit alone is no position")

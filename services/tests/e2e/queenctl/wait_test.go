@@ -10,6 +10,7 @@ func TestWaitExitsWithTheStateOfTheGroup(t *testing.T) {
 	o := withOrders(t)
 	o.PushEach(t, "jobs", "p", 2)
 	o.sh("wait jobs --cg crm --for 0", 1, `"crm"`)
+	o.sh("wait jobs --cg crm --for 61m", 1, "an hour")
 	got := o.Pop(t, "jobs", "consumerGroup=crm&subscriptionMode=all&batch=2")
 	o.sh("wait jobs --cg crm --for 10ms", 2, "not passed")
 	o.AckOK(t, "crm", got.Messages[0].Ack("completed"), got.Messages[1].Ack("dlq"))

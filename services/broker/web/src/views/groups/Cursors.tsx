@@ -112,7 +112,7 @@ export function Cursors({ group, queue }: { group: string; queue: string }) {
                 query.state ? (
                   <Empty>No partition is in this state.</Empty>
                 ) : (
-                  <Empty>The queue has no partitions. The first push to a key creates one.</Empty>
+                  <Empty>The group has no position yet. It gets one in each partition from which it pops.</Empty>
                 )
               }
               columns={[

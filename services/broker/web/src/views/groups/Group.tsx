@@ -116,13 +116,15 @@ function Details({ summary, isWebhook }: { summary: GroupSummary; isWebhook: boo
   const { name: group, queue } = summary;
   const expiring = useExpiring(summary);
   const looping = summary.state !== "halted" && Boolean(expiring.data?.partitions.length);
-  const { text, tone } = states[looping ? "expiring" : summary.state];
+  // A limit alone lists a group, which then has no backlog, whatever the queue holds.
+  const unstarted = summary.limits && summary.state === "caught_up" && summary.partitions === 0 && !summary.lastPollAt;
+  const { text, tone } = unstarted ? { text: "Not started", tone: "info" } : states[looping ? "expiring" : summary.state];
   return (
     <>
       <section class={`notice ${tone}`} aria-label="Summary">
         <strong>{text}.</strong>{" "}
         {looping && "The group gets the same messages again and again, because the lease keeps expiring. "}
-        {explain(summary, isWebhook)}
+        {unstarted ? "Its backlog is counted from its first pop." : explain(summary, isWebhook)}
       </section>
       {isWebhook && (
         <Notice tone="info">

@@ -23,6 +23,11 @@ export function describeLimits(limits: Partial<Limits>): string {
   return inputs.flatMap(({ rate, where }) => (limits[rate] ? [`${perTime(limits[rate])} ${where}`] : [])).join(", and ");
 }
 
+/** Leaves a default burst out of the form, so that it follows a change of the rate. */
+function chosenBurst(rate: number | null, burst: number | null): number | "" {
+  return burst === null || burst === Math.max(Math.floor(rate ?? 0), 1) ? "" : burst;
+}
+
 function limitsOf(values: Values): Partial<Limits> {
   const limits: Partial<Limits> = {};
   for (const { rate, burst, where } of inputs) {
@@ -49,7 +54,7 @@ export function SetLimits({ group, queue }: { group: string; queue: string }) {
               <input name={rate} type="number" min="0.00001157" max="1000000" step="any" defaultValue={stored[rate] ?? ""} />
             </Field>
             <Field label={`Burst ${where}`} help="Empty means one second's worth.">
-              <input name={burst} type="number" min="1" max="1000000" defaultValue={stored[burst] ?? ""} />
+              <input name={burst} type="number" min="1" max="1000000" defaultValue={chosenBurst(stored[rate], stored[burst])} />
             </Field>
           </FieldRow>
         ));
