@@ -28,7 +28,7 @@ type flowRig struct {
 }
 
 func startFlow(b *testing.B, options string) flowRig {
-	r := flowRig{b: b, brokers: harness.StartSetup(b, harness.Setup{Brokers: 3, Sweepers: 1})}
+	r := flowRig{b: b, brokers: harness.StartSetup(b, harness.Setup{Brokers: 3, Sweepers: 1, Proxy: true})}
 	for _, broker := range r.brokers.Each {
 		r.clients = append(r.clients, connect(b, broker))
 	}
@@ -79,12 +79,10 @@ func perSecond(counters ...func() int64) []float64 {
 	return rates
 }
 
-// idleTransactions returns the transactions per second, once PostgreSQL has reported those of earlier work.
-func (r flowRig) idleTransactions() float64 {
-	time.Sleep(flowWindow + time.Second)
-	return perSecond(func() int64 {
-		return harness.Value[int64](r.b, r.brokers.DB, `SELECT xact_commit FROM pg_stat_database WHERE datname = current_database()`)
-	})[0]
+// idleStatements returns the statements about messages per second, once earlier work has ended.
+func (r flowRig) idleStatements() float64 {
+	time.Sleep(flowWindow / 2)
+	return perSecond(func() int64 { return int64(r.brokers.Proxy.Count("queen.log_")) })[0]
 }
 
 func BenchmarkFlowLimitedGroup(b *testing.B) {
@@ -123,7 +121,7 @@ func BenchmarkFlowSpentPartitions(b *testing.B) {
 			harness.Eventually(b, time.Minute, "each has a cursor", func() bool { return first.Load() == int64(spent) })
 			r.brokers.DB.Exec(b, `UPDATE queen.log_consumers SET limited_until = now() + interval '1000 s'`) // as after the whole burst
 			r.fill("spent", spent, 1)
-			b.ReportMetric(r.idleTransactions(), "idle-transactions/s")
+			b.ReportMetric(r.idleStatements(), "idle-statements/s")
 			feeding.Store(true)
 			r.fill("free", 100, 1)
 			time.Sleep(time.Second)
@@ -186,7 +184,7 @@ func BenchmarkFlowAckToWait(b *testing.B) {
 
 func BenchmarkFlowIdle(b *testing.B) {
 	for name, call := range map[string]func(ctx context.Context, c *client.Client, i int){
-		"nothing": func(context.Context, *client.Client, int) {},
+		"nothing": func(ctx context.Context, _ *client.Client, _ int) { <-ctx.Done() },
 		"pops": func(ctx context.Context, c *client.Client, _ int) {
 			_, _ = c.Pop(ctx, client.PopOptions{Queue: "empty", Group: "g", Wait: time.Minute}) // it is cancelled
 		},
@@ -201,9 +199,12 @@ func BenchmarkFlowIdle(b *testing.B) {
 			ctx, cancel := context.WithCancel(b.Context())
 			var calls sync.WaitGroup
 			for i := range 1000 {
-				calls.Go(func() { call(ctx, r.clients[i%3], i) })
+				calls.Go(func() {
+					call(ctx, r.clients[i%3], i)
+					assert.Error(b, ctx.Err(), "the call has ended early")
+				})
 			}
-			b.ReportMetric(r.idleTransactions(), "transactions/s")
+			b.ReportMetric(r.idleStatements(), "statements/s")
 			cancel()
 			calls.Wait()
 		})
