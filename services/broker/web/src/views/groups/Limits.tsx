@@ -24,8 +24,8 @@ export function describeLimits(limits: Partial<Limits>): string {
 }
 
 /** Leaves a default burst out of the form, so that it follows a change of the rate. */
-function chosenBurst(rate: number | null, burst: number | null): number | "" {
-  return burst === null || burst === Math.max(Math.floor(rate ?? 0), 1) ? "" : burst;
+function chosenBurst(rate?: number | null, burst?: number | null): number | "" {
+  return !burst || burst === Math.max(Math.floor(rate ?? 0), 1) ? "" : burst;
 }
 
 function limitsOf(values: Values): Partial<Limits> {
