@@ -89,6 +89,17 @@ BEGIN
 END
 $$;
 
+-- Gives back the allowance of the leased messages after p_begun, and returns the new limited_until of the cursor. Only a
+-- worker that pops with concurrent=true promises not to have begun them (invariant rate-limits).
+CREATE OR REPLACE FUNCTION queen.log_refund_worker_v1(c queen.log_consumers, p_begun BIGINT)
+RETURNS TIMESTAMPTZ
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+    RETURN CASE WHEN queen.log_concurrent_lease_v1(c.worker_id) THEN queen.log_refund_v1(c, c.batch_end - p_begun) ELSE c.limited_until END;
+END
+$$;
+
 -- Reports whether a group has a pause or a limit in a queue. If not, rounds can serve it despite the queue's flag.
 CREATE OR REPLACE FUNCTION queen.log_paused_or_limited_v1(p_queue_id UUID, p_group TEXT)
 RETURNS BOOLEAN

@@ -1,7 +1,7 @@
 -- What follows a failure: the retry delay, and the message at which a partition waits or has stopped.
 -- log_ack_decide_v2 applies these rules.
 --
--- Locks: only those of log_refund_v1. An upgrade takes the locks described in 001_log_schema_holds.sql.
+-- Locks: none. An upgrade takes the locks described in 001_log_schema_holds.sql.
 -- Re-applying is safe: the column is only added, and the functions keep their signatures.
 
 -- The message that the partition waits for. It has no meaning without retry_at.
@@ -64,13 +64,4 @@ AS $$
         'retryMaxDelay', p_queue.retry_max_delay,
         'maxDeliveries', p_queue.max_deliveries,
         'onExhausted', p_queue.on_exhausted)
-$$;
-
--- Gives back the allowance of the leased messages after p_begun, and returns the new limited_until of the cursor. Only a
--- worker that pops with concurrent=true promises not to have begun them (invariant rate-limits).
-CREATE OR REPLACE FUNCTION queen.log_refund_worker_v1(c queen.log_consumers, p_begun BIGINT)
-RETURNS TIMESTAMPTZ
-LANGUAGE sql VOLATILE
-AS $$
-    SELECT CASE WHEN queen.log_concurrent_lease_v1(c.worker_id) THEN queen.log_refund_v1(c, c.batch_end - p_begun) ELSE c.limited_until END
 $$;
