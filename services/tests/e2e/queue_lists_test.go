@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"encoding/json"
 	"net/http"
 	"regexp"
 	"slices"
@@ -82,10 +83,17 @@ func TestALimitedTokenUsesItsOwnQueuesLikeAnyOther(t *testing.T) {
 	limited := b.WithQueues(harness.DefaultTenant, "shop.*", "carts", "jobs", "events", "stolen")
 	require.Contains(t, string(limited.Get(t, "/auth/me").Body), `"queues":["shop.*","carts","jobs","events","stolen"]`)
 	ids, _ := populate(t, b, b.Client, harness.DefaultTenant)
-	digits := regexp.MustCompile(`[\d.]+`) // ages grow between two requests
+	digits := regexp.MustCompile(`[\d.]+`)                // ages grow between two requests
+	comparableText := func(res harness.Response) string { // the members of a decrypted message have no fixed order
+		var value any
+		if json.Unmarshal(res.Body, &value) == nil {
+			res.Body = []byte(mustJSON(t, value))
+		}
+		return digits.ReplaceAllString(res.String(), "_")
+	}
 	for _, a := range attemptsToRead() {
 		if got := ids.send(t, limited, a); a.route != "GET /api/v1/resources/overview" { // a limited caller gets the form of a tenant
-			assert.Equal(t, digits.ReplaceAllString(ids.send(t, b.Client, a).String(), "_"), digits.ReplaceAllString(got.String(), "_"), a)
+			assert.Equal(t, comparableText(ids.send(t, b.Client, a)), comparableText(got), a)
 		}
 	}
 	require.Contains(t, string(limited.Get(t, "/api/v1/resources/overview").Body), `"queues": 1`)
