@@ -167,6 +167,30 @@ func TestLargeBatchesAreDeliveredWithoutTemporaryFiles(t *testing.T) {
 	requireOK(t, inst.Post(t, "/api/v1/fetch", `{"entries":[{"queue":"shop.orders","partition":"p","offset":0,"maxBytes":16000000}]}`))
 }
 
+// Pops and receives that arrive together share one call of a procedure. Only small segments take room in its result, so
+// the test lowers work_mem instead of sending thousands of them, and makes the calls itself.
+func TestSharedCallsNeedNoTemporaryFiles(t *testing.T) {
+	t.Parallel()
+	const messages = 100
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, SQS: true, Server: true, Settings: map[string]string{"temp_file_limit": "0"}})
+	inst.CallSQS(t, "Action=CreateQueue&QueueName=jobs", http.StatusOK)
+	inst.PushEach(t, "orders", "p", 1)
+	inst.Pop(t, "orders", "consumerGroup=g&subscriptionMode=all&autoAck=true") // a round serves only cursors that exist
+	random := make([]byte, 800)
+	for range messages {
+		_, _ = rand.Read(random)
+		inst.PushQueued(t, harness.Item{Queue: "orders", Partition: "p", Payload: random})
+		inst.CallSQS(t, fmt.Sprintf("Action=SendMessage&QueueUrl=%s/000000000000/jobs&MessageBody=%x", inst.SQS, random), http.StatusOK)
+	}
+	for queue, call := range map[string]string{
+		"orders": `log_pop_round_v1(ARRAY[q.tenant_id], ARRAY[q.name], '{g}', '{w}', '{100}', '{1}', '{1000000}', '{60}', '{t}', '{1}', '{NULL}', '{p}', '{NULL}', '{NULL}')`,
+		"jobs":   `sqs_receive_v1(q.tenant_id, q.id, NULL, '-infinity', array_fill(10, '{10}'), array_fill(60, '{10}'), NULL, 1, NULL)`,
+	} {
+		require.Equal(t, messages, harness.Value[int](t, inst.DB, `SELECT count(r_blob)
+			FROM (SELECT *, set_config('work_mem', '64kB', TRUE) FROM queen.queues WHERE name = $1) AS q, queen.`+call, queue), queue)
+	}
+}
+
 // An old snapshot keeps PostgreSQL from reusing the room of old row versions, so in the end no update fits.
 func TestEveryDeletionWorksOnAFullDisk(t *testing.T) {
 	t.Parallel()
