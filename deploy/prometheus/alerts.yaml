@@ -581,8 +581,8 @@ groups:
           summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The disk of PostgreSQL is full, so new messages cannot be stored."
           runbook_page: deploy/runbooks/disk-full.md#what-to-do
           runbook: |
-            1. Enlarge the volume now, or free a few megabytes. PostgreSQL stops at its next checkpoint otherwise.
-            2. Retention, purges and deletions still work. After a vacuum, new messages can use the space that they free.
+            1. Enlarge the volume now, or stop the producers and delete other files. PostgreSQL stops at its next checkpoint otherwise.
+            2. Retention, purges and deletions still work, but need room for their write-ahead log. After a vacuum, new messages can use the space that they free.
       - alert: QueenWALGrows
         expr: max by (cell) (queen_postgres_wal_size_bytes) > 16 * 1024 * 1024 * 1024
         for: 15m

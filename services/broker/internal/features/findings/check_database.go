@@ -67,7 +67,7 @@ func (c *checker) disk(probedFull bool) {
 	c.add(Finding{
 		Kind: "disk-full", Severity: Error,
 		Problem: "The disk of the database is full, so new messages cannot be stored.",
-		Advice:  "Enlarge the volume. Retention, purges and deletions still work; deploy/runbooks/disk-full.md has the steps.",
+		Advice:  "Enlarge the volume, or delete other files from it. Do that before you delete messages, which needs room for the write-ahead log; deploy/runbooks/disk-full.md has the steps.",
 	})
 }
 
