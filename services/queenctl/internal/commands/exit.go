@@ -28,7 +28,7 @@ const (
 	exitInterrupted = 130
 )
 
-// errNothing ends a command that had nothing to do. It is never printed.
+// errNothing ends a command that had nothing to do. Only a terminal gets a line about it.
 var errNothing = errors.New("nothing to do")
 
 // exitError is an error with a chosen exit code.
@@ -141,6 +141,9 @@ func (a *app) exit(ctx context.Context, cmd *cobra.Command, err error) int {
 	case err == nil, errors.Is(err, errOutputClosed):
 		return exitOK
 	case errors.Is(err, errNothing):
+		if a.stderrTerminal && len(a.hints) == 0 { // a person does not see the exit code
+			a.out.Notef("queenctl: nothing was found or changed")
+		}
 		return exitNothing
 	}
 	code, text := exitCode(err), output.Escape(err.Error())

@@ -84,7 +84,7 @@ values date from the maintainer's last cycle; 'queue depth' has the live backlog
 				output.Column{Header: "PARTITIONS", Path: "partitions"},
 				output.Column{Header: "MESSAGES", Path: "messages.total"},
 				output.Column{Header: "PENDING", Path: "messages.pending"},
-				output.Column{Header: "SIZE", Path: "retainedBytes", Format: output.Bytes, Wide: true},
+				output.Column{Header: "SIZE", Format: queueSize, Wide: true},
 				output.Column{Header: "CREATED", Path: "createdAt", Format: output.Time, Wide: true},
 			)
 		},
@@ -163,7 +163,7 @@ func newQueueStats(a *app) *cobra.Command {
 		Short: "Show the statistics of all queues, or of one",
 		Long: `Show the statistics of all queues as of the maintainer's last cycle, or the live
 statistics of one queue. 'cg refresh-stats' updates the former at once, apart from
-the sizes. Those are measured every ten minutes, and are 0 until then.`,
+the sizes. Those are measured every ten minutes, and a table shows - until then.`,
 		Example: `  queenctl queue stats --sort lag --limit 10
   queenctl queue stats orders`,
 		Args:              nameArgs(0, 1),
@@ -178,7 +178,7 @@ the sizes. Those are measured every ten minutes, and are 0 until then.`,
 					output.Column{Header: "PROCESSING", Path: "messages.processing"},
 					output.Column{Header: "DEAD", Path: "messages.deadLetter"},
 					output.Column{Header: "LAG", Path: "lagSeconds", Format: output.Seconds},
-					output.Column{Header: "SIZE", Path: "retainedBytes", Format: output.Bytes},
+					output.Column{Header: "SIZE", Format: queueSize},
 				)
 			}
 			if filter != (client.QueueFilter{}) || window != (listWindow{}) {
@@ -296,4 +296,13 @@ func describeScope(scope client.Scope) string {
 		text = fmt.Sprintf("group %q in %s", scope.Group, text)
 	}
 	return text
+}
+
+// queueSize tells a queue that has not been measured from an empty one, because the broker reports 0 for both.
+func queueSize(queue output.Value) string {
+	size := queue.Get("retainedBytes").Int()
+	if size == 0 && queue.Get("messages.total").Int() > 0 {
+		return "-"
+	}
+	return output.Size(size)
 }

@@ -118,3 +118,25 @@ func TestSkippingAndDeletingNeedAConfirmation(t *testing.T) {
 	o.pending("0")
 	o.typed("replay orders --cg g --to beginning", 0)
 }
+
+func TestOnlyATerminalIsToldThatThereWasNothingToDo(t *testing.T) {
+	o := withOrders(t)
+	for _, line := range []string{"dlq drain orders --yes", "dlq redrive orders --yes", "kv get carts none"} {
+		o.typed(line, 4, "nothing was found or changed")
+		require.Empty(t, o.sh(line, 4).stderr, line)
+		require.Empty(t, o.terminal(t, strings.Fields(line+" -q")...).wait(t).exits(t, 4).stdout, line)
+	}
+}
+
+func TestASizeThatWasNotMeasuredIsNotShownAsZero(t *testing.T) {
+	t.Parallel()
+	o := orders{ownBroker(t), t} // no maintainer measures its queues
+	o.PushTogether(t, "orders", "a", 3)
+	o.sh("queue configure empty --lease-time 1m", 0)
+	o.sh("cg refresh-stats", 0)
+	for _, line := range []string{"queue stats -o table", "queue list -o wide"} {
+		rows := o.sh(line, 0).lines()
+		size := slices.Index(strings.Fields(rows[0]), "SIZE")
+		require.Equal(t, []string{"0B", "-"}, []string{strings.Fields(rows[1])[size], strings.Fields(rows[2])[size]}, line)
+	}
+}
