@@ -117,6 +117,7 @@ var changes = map[string]any{
 	"monitoring.serviceMonitor.interval": "77s", "monitoring.serviceMonitor.scrapeTimeout": "7s",
 	"monitoring.podMonitor.interval": "77s", "monitoring.podMonitor.scrapeTimeout": "7s",
 	"webhooks.allow": []any{"10.9.0.0/16"}, "networkPolicy.webhooks.ports": []any{77},
+	"webhooks.proxy": "http://changed:3128", "webhooks.showResponses": false,
 	"sqs.url": "https://changed.example.com",
 }
 

@@ -1,5 +1,5 @@
-# All parts of the database connection come from a secret. Token keys come from both a secret
-# and a JWKS server.
+# All parts of the database connection come from a secret, as does the proxy of webhooks. Token keys
+# come from both a secret and a JWKS server.
 database:
   existingSecret: queen-db-app
   secretKeys:
@@ -12,3 +12,7 @@ auth:
     publicKey: jwt-public-key
   jwks:
     url: https://id.example.com/jwks
+webhooks:
+  allow: [public]
+  proxySecret:
+    name: queen-webhook-proxy
