@@ -23,7 +23,7 @@ import (
 // create.
 var foreignSecrets = []string{
 	"x", "queen-db", "queen-db-app", "queen-db-runtime", "queen-db-owner", "queen-db-superuser", "queen-db-ca", "queen-hints-key",
-	"queen-jwt", "queen-encryption", "queen-otlp", "queen-test-token", "queen-keys", "queen-db-b-ca",
+	"queen-jwt", "queen-encryption", "queen-otlp", "queen-webhook-proxy", "queen-test-token", "queen-keys", "queen-db-b-ca",
 }
 
 // certificates is the folder in which pods have their certificates.
