@@ -25,7 +25,7 @@ const (
 	// longHold is the time after which a holder is not part of the traffic, so that no lock timeout outlasts it.
 	longHold = 10 * time.Second
 
-	// restFactor is the least time between two attempts, as a multiple of the lock timeout.
+	// restFactor is the least time between two attempts, as a multiple of the time for which the first can have stalled the traffic.
 	restFactor = 4
 
 	// blockerPolls is the number of times that the blockers are polled during one lock timeout.
@@ -111,7 +111,7 @@ func (a *applier) blockers(ctx context.Context) (found []blocker, err error) {
 // outwait returns when the next attempt may begin, or a *BlockedError when the budget is used up. It polls
 // throughout, which also keeps the session from being ended as idle.
 func (a *applier) outwait(ctx context.Context, c conflict) error {
-	rest := restFactor * c.timeout
+	rest := restFactor * min(max(time.Since(c.began), lockTimeoutMin), c.timeout)
 	rested := time.Now().Add(rest + rand.N(rest))
 	var logged time.Time
 	for first := true; ; first = false {
@@ -145,10 +145,8 @@ func (a *applier) logWait(ctx context.Context, statement string, since time.Time
 }
 
 // stillBlocking returns the processes that still have one of the locks. That of a prepared transaction is 0.
+// It asks even if there are no blockers, because outwait must not leave the session idle.
 func (a *applier) stillBlocking(ctx context.Context, blockers []blocker) ([]int32, error) {
-	if len(blockers) == 0 {
-		return nil, nil
-	}
 	keys := make([]string, len(blockers))
 	for i, b := range blockers {
 		keys[i] = b.Key

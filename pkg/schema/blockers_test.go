@@ -113,6 +113,23 @@ func TestAnUpgradeFinishesAlthoughTheTableIsNeverFree(t *testing.T) {
 	require.NoError(t, g.Wait())
 }
 
+// A statement with a lock timeout of its own, or the victim of a deadlock, can fail before a poll sees its blocker.
+func TestAnUpgradeOutlastsConflictsWhoseBlockerIsNotSeen(t *testing.T) {
+	t.Parallel()
+	const conflicts = `DO $$ BEGIN IF nextval('queen.s') <= %d THEN PERFORM pg_sleep_for(%s); RAISE lock_not_available; END IF; END $$;`
+	for name, sql := range map[string]string{
+		// The rest after the fourth attempt takes at least 3.2 s.
+		"a rest beyond the idle timeout": `SET idle_session_timeout = '3s'; ` + fmt.Sprintf(conflicts, 4, `current_setting('lock_timeout')::interval`),
+		// Rests that followed the lock timeout would take more than the budget.
+		"many short attempts": fmt.Sprintf(conflicts, 21, `'0'`),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			require.NoError(t, <-upgrade(t, withTable(t, open(t, pgtest.Empty(t))), sql, nil))
+		})
+	}
+}
+
 func TestAnUpgradeDoesNotWaitForAnAutovacuum(t *testing.T) {
 	t.Parallel()
 	db := withTable(t, startServerWith(t, "on").db)
