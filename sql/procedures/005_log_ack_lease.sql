@@ -91,20 +91,25 @@ $$;
 
 -- Ends leases whose messages reached no consumer, and takes back their delivery attempt and allowance. An autoAck claim of a round is
 -- undone too, unless its cursor has moved on. The arrays have an element for each cursor of a lease. The cursors of the
--- leases in p_lost are searched for.
+-- leases in p_lost are searched for. Those can be thousands, so each cursor is looked up in an object, from the hash of a lease to
+-- its id. A join would be planned as a nested loop while the table has no statistics.
 CREATE OR REPLACE FUNCTION queen.log_return_leases_v1(p_workers TEXT[], p_pids UUID[], p_groups TEXT[], p_lost TEXT[])
 RETURNS TABLE (r_tenant UUID, r_queue TEXT, r_partition TEXT, r_pid UUID, r_group TEXT)
 LANGUAGE sql VOLATILE
+SET jit = off
 AS $$
     SELECT queen.register_writer_v1();
-    WITH leases AS MATERIALIZED (
+    WITH lost AS MATERIALIZED (
+        SELECT jsonb_object_agg(hashtextextended(w.id, 0), w.id) AS ids FROM unnest(p_lost) AS w (id)
+    ), leases AS MATERIALIZED (
         SELECT * FROM unnest(p_workers, p_pids, p_groups) AS u (worker, pid, grp)
         UNION ALL
-        SELECT * FROM queen.log_find_leases_v1(p_lost) WHERE cardinality(p_lost) > 0
-        UNION ALL
         SELECT w.id, c.partition_id, c.consumer_group
-        FROM unnest(p_lost) AS w (id) JOIN queen.log_consumers AS c ON c.auto_acked[1] = hashtextextended(w.id, 0)
-        WHERE cardinality(p_lost) > 0
+        FROM queen.log_consumers AS c
+        CROSS JOIN LATERAL (SELECT (SELECT ids FROM lost) ->> CASE
+            WHEN c.worker_id IS NULL THEN c.auto_acked[1]
+            WHEN c.lease_expires_at > statement_timestamp() THEN hashtextextended(c.worker_id, 0) END::text) AS w (id)
+        WHERE cardinality(p_lost) > 0 AND w.id IS NOT NULL
     ), returned AS (
         UPDATE queen.log_consumers AS l
         SET worker_id = NULL, lease_expires_at = NULL, batch_end = NULL, auto_acked = NULL,
