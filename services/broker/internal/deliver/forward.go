@@ -62,7 +62,10 @@ func (p *Parked) forwardAttempt(ctx context.Context) (done bool, err error) {
 
 // claimAt forwards a claim and decodes its messages. It returns a reason if the claim must be made here.
 func (p *Parked) claimAt(ctx context.Context, link *peers.Link) (peers.Reason, error) {
-	p.worker = p.Forwarder.LeaseAt(link, p.worker)
+	id, err := p.newLeaseID(&p.req)
+	if err != nil {
+		return "", err
+	}
 	defer p.releaseMemory()
 	response, _ := p.expect()
 	if err := p.reserve(ctx, response, 0); err != nil {
@@ -72,7 +75,12 @@ func (p *Parked) claimAt(ctx context.Context, link *peers.Link) (peers.Reason, e
 	if p.forwarded == nil {
 		p.forwarded = peers.NewPop(p.wokenByPeer)
 	}
-	c, err := p.forwarded.Claim(ctx, link, p.forwardedClaim())
+	claim := p.forwardedClaim(p.Forwarder.LeaseAt(link, id))
+	c, err := p.forwarded.Claim(ctx, link, claim)
+	// Without a result, the id stays with the peer, and returnLost may get it at any time.
+	if errors.Is(err, peers.ErrLost) || err == nil && !c.Waits {
+		p.worker = claim.Lease
+	}
 	switch {
 	case errors.Is(err, peers.ErrLost), err == nil && c.Unsure:
 		if err := p.abandonLease(ctx); err != nil {
@@ -102,8 +110,8 @@ func (p *Parked) claimAt(ctx context.Context, link *peers.Link) (peers.Reason, e
 	return "", p.deliverForwarded(ctx, c)
 }
 
-func (p *popState) forwardedClaim() *peers.Claim {
-	c := &peers.Claim{Tenant: p.req.Tenant, Queue: p.req.Queue, Query: p.req.Query, Lease: p.worker, Waited: p.waited}
+func (p *popState) forwardedClaim(lease string) *peers.Claim {
+	c := &peers.Claim{Tenant: p.req.Tenant, Queue: p.req.Queue, Query: p.req.Query, Lease: lease, Waited: p.waited}
 	c.Query.AutoAck = false
 	if !p.deadline.IsZero() {
 		c.Wait = max(time.Until(p.deadline), 1)
@@ -221,6 +229,19 @@ func (p *popState) abandonLease(ctx context.Context) error {
 	id, err := p.newLeaseID(&p.req)
 	p.worker = p.Forwarder.LeaseAt(nil, id)
 	return err
+}
+
+// returnLost hands back whatever the peer of a closed link has leased for the pops of this broker. If it is this
+// broker that stops, the peer does that.
+func (s *Service) returnLost(ids []string) {
+	if s.stopping() {
+		return
+	}
+	leases := make([]*leaseWaiter, len(ids))
+	for i, id := range ids {
+		leases[i] = dbcall.NewWaiter[unusedLease, struct{}](context.Background(), unusedLease{id: id, repeat: firstRepeat})
+	}
+	s.unused.Add(leases...)
 }
 
 // returnLeases hands back a batch of leases. Those of a closed link thus share the search for their

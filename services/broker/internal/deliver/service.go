@@ -180,6 +180,7 @@ func New(cfg *config.Config, deps Deps) *Service {
 	s.unused = dbcall.NewBatcher(dbcall.Policy[unusedLease, struct{}]{Flush: s.returnLeases})
 	deps.Hub.Listen(s.announce)
 	deps.Rounds.TakeClaims = s.takeClaims
+	deps.Forwarder.OnLostLeases(s.returnLost)
 	return s
 }
 

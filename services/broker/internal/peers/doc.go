@@ -25,7 +25,8 @@
 // # Forwarding: waiting pops
 //
 // A pop whose claim has found nothing within emptyDelay stays parked where it arrived. The preferred broker
-// keeps only its place among the waiters, and sends a wake-up when a further claim is worthwhile.
+// keeps its place among the waiters, and sends a wake-up when a further claim is worthwhile, or when a round has
+// claimed for it. A closed link therefore reports the leases of its waiting pops too.
 //
 // # Forwarding: hints
 //

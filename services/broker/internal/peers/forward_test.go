@@ -36,9 +36,10 @@ type pair struct {
 	server *Server
 	queue  string
 	link   *Link
+	lost   chan []string
 }
 
-func start(t *testing.T, port, peer int, engine Engine) (*Forwarder, *Server) {
+func start(t *testing.T, port, peer int, engine Engine, lost func([]string)) (*Forwarder, *Server) {
 	t.Helper()
 	log, id := slog.New(slog.DiscardHandler), fmt.Sprint(port)
 	pool, err := hints.New(hints.Config{
@@ -50,6 +51,7 @@ func start(t *testing.T, port, peer int, engine Engine) (*Forwarder, *Server) {
 	cluster := NewCluster(ClusterConfig{ID: id, Identity: id}, pool, log)
 	var fences atomic.Int64
 	f := NewForwarder(ForwarderConfig{On: true}, ForwarderDeps{Cluster: cluster, NewFence: func() int64 { return fences.Add(1) }, Meter: noop.Meter{}, Logger: log})
+	f.OnLostLeases(lost)
 	server := f.Serve(engine)
 	hintstest.Start(t, pool.Component())
 	cluster.Join(t.Context())
@@ -69,9 +71,9 @@ func setup(t *testing.T, engine Engine) *pair {
 	if engine.Ping == nil {
 		engine.Ping = func(context.Context) error { return nil }
 	}
-	p, one, two := &pair{}, freeport.For(t), freeport.For(t)
-	_, p.server = start(t, one, two, engine)
-	p.Forwarder, _ = start(t, two, one, engine)
+	p, one, two := &pair{lost: make(chan []string, 8)}, freeport.For(t), freeport.For(t)
+	_, p.server = start(t, one, two, engine, func([]string) {})
+	p.Forwarder, _ = start(t, two, one, engine, func(leases []string) { p.lost <- leases })
 	p.awaitLink(t)
 	return p
 }
@@ -180,6 +182,47 @@ func TestAWaitingPopKeepsItsPlaceUntilItOrItsLinkEnds(t *testing.T) {
 	<-woken
 	require.Equal(t, "close", <-events)
 	require.Eventually(t, func() bool { return p.server.engine.Memory.Used() == 0 }, wait, time.Millisecond)
+}
+
+// waitingPop finds nothing for a claim that waits, and has a result for any other.
+type waitingPop struct{}
+
+func (waitingPop) Claim(_ context.Context, c *Claim, respond func(*Claimed) bool) Reason {
+	respond(&Claimed{Waits: c.Wait > 0})
+	return ""
+}
+func (waitingPop) Wait(woken bool) bool { return woken }
+func (waitingPop) Close()               {}
+
+func TestAClosedLinkReportsTheLeasesThatNoPopHasReceived(t *testing.T) {
+	t.Parallel()
+	wakers, woken := make(chan func(), 8), make(chan struct{}, 8)
+	p := setup(t, Engine{Pop: func(woken func()) ServedPop { wakers <- woken; return waitingPop{} }})
+	park := func(lease string) (pop *Pop, wake func()) {
+		pop = NewPop(func() { woken <- struct{}{} })
+		_, err := pop.Claim(t.Context(), p.link, &Claim{Lease: lease, Wait: 1})
+		require.NoError(t, err)
+		return pop, <-wakers
+	}
+	pop, _ := park("ended long ago")
+	pop.Close()
+	p.link.mu.Lock()
+	p.link.ended[0].at = time.Now().Add(-endedFor - time.Second)
+	p.link.mu.Unlock()
+
+	pop, wake := park("received")
+	wake()
+	<-woken
+	next := &Claim{Lease: "unused"}
+	_, err := pop.Claim(t.Context(), p.link, next)
+	require.NoError(t, err)
+	require.Equal(t, "received", next.Lease, "the peer may have claimed under the first id")
+
+	park("waiting")
+	pop, _ = park("ended")
+	pop.Close()
+	p.link.stream.close(nil)
+	require.ElementsMatch(t, []string{"waiting", "ended"}, <-p.lost)
 }
 
 func TestHintsWaitUntilAPeerNeedsThem(t *testing.T) {

@@ -49,6 +49,7 @@ type Forwarder struct {
 	cfg     ForwarderConfig
 	metrics *metrics
 	suffix  string // of the leases that this broker takes
+	lost    func(leases []string)
 
 	askedForHints, peerNeedsHints moment
 	// These two summarize routes.
@@ -67,9 +68,17 @@ type route struct {
 
 // NewForwarder builds a Forwarder.
 func NewForwarder(cfg ForwarderConfig, deps ForwarderDeps) *Forwarder {
-	f := &Forwarder{deps: deps, cfg: cfg, suffix: suffixOf(deps.Cluster.Identity()), routes: map[*Member]route{}}
+	f := &Forwarder{deps: deps, cfg: cfg, suffix: suffixOf(deps.Cluster.Identity()), lost: func([]string) {}, routes: map[*Member]route{}}
 	f.metrics = newMetrics(deps.Meter, f.Peers)
 	return f
+}
+
+// OnLostLeases sets the function that gets the leases which the peer of a closed link may have taken, and which no
+// client has received. It must not block. Call OnLostLeases before Run.
+func (f *Forwarder) OnLostLeases(lost func(leases []string)) {
+	if f != nil {
+		f.lost = lost
+	}
 }
 
 // Route returns the link to the preferred broker of a queue, or nil and the reason to serve a call here.
@@ -205,7 +214,7 @@ func (f *Forwarder) useLink(ctx context.Context, m *Member, log *slog.Logger) (u
 		calls: map[uint64]chan *response{}, pops: map[uint64]*Pop{},
 	}
 	closed := make(chan error, 1)
-	go func() { closed <- l.run() }()
+	go func() { closed <- l.run(f.lost) }()
 	if _, err := l.call(ctx, &request{ID: l.ids.Add(1), Hello: &hello{l.Fence, f.cfg.Keys}}, l.stream.end); err != nil {
 		l.stream.close(nil)
 		return false, errors.Join(err, <-closed)

@@ -40,10 +40,21 @@ type Link struct {
 	ids    atomic.Uint64
 	paused atomic.Pointer[pause]
 
-	mu    sync.Mutex // protects calls and pops; no other lock is taken under it
+	mu    sync.Mutex // protects the fields below; no other lock is taken under it
 	calls map[uint64]chan *response
-	pops  map[uint64]*Pop // those that may get a wake-up
+	pops  map[uint64]*Pop // those for which the peer may claim
+	ended []endedPop      // oldest first
 }
+
+// endedPop is a pop that has left without a result. If the peer has claimed for it, the peer hands that back,
+// unless it fails first.
+type endedPop struct {
+	lease string
+	at    time.Time
+}
+
+// endedFor is how long an endedPop is kept. A failure of the peer closes the link well within that time.
+const endedFor = 3 * silenceLimit
 
 type pause struct {
 	reason Reason
@@ -55,6 +66,9 @@ func (l *Link) receive(r *response) {
 	call, pop := l.calls[r.ID], l.pops[r.ID]
 	if !r.Wake {
 		delete(l.calls, r.ID)
+	}
+	if r.Claimed != nil && !r.Claimed.Waits { // now, because the link may close before the pop has seen its result
+		delete(l.pops, r.ID)
 	}
 	l.mu.Unlock()
 	switch {
@@ -97,17 +111,37 @@ func (l *Link) call(ctx context.Context, req *request, interrupt func()) (*respo
 	}
 }
 
-// run receives responses until the link closes, and then ends its calls and wakes its pops.
-func (l *Link) run() error {
+// run receives responses until the link closes. It then ends its calls, wakes its pops, and gives lost the
+// leases that the peer may have taken for them.
+func (l *Link) run(lost func(leases []string)) error {
 	err := l.stream.run(l.receive)
+	var leases []string
 	l.mu.Lock()
 	for _, done := range l.calls {
 		close(done)
 	}
 	clear(l.calls)
+	for _, p := range l.pops {
+		leases = append(leases, p.lease)
+	}
+	for _, p := range l.recentlyEnded() {
+		leases = append(leases, p.lease)
+	}
 	l.mu.Unlock()
+	if len(leases) > 0 {
+		lost(leases)
+	}
 	l.wakeAll()
 	return err
+}
+
+// recentlyEnded returns the pops that have ended within endedFor. The caller holds l.mu.
+func (l *Link) recentlyEnded() []endedPop {
+	ended := l.ended
+	for len(ended) > 0 && time.Since(ended[0].at) > endedFor {
+		ended = ended[1:]
+	}
+	return ended
 }
 
 func (l *Link) busy() bool {
@@ -137,6 +171,7 @@ type Pop struct {
 	woken func()
 	link  *Link // nil unless a peer knows the pop
 	id    uint64
+	lease string      // under which that peer claims for it
 	due   atomic.Bool // the peer has sent a wake-up and expects the next claim
 }
 
@@ -148,14 +183,17 @@ func NewPop(woken func()) *Pop { return &Pop{woken: woken} }
 func (p *Pop) Waits() bool { return p != nil && p.link != nil }
 
 // Claim sends a claim. It waits for the result even if ctx ends, so that the caller can hand it back.
+// c.Lease must be an unused id. A claim that follows the peer's wake-up replaces it by the id of the
+// previous one, because the peer may already have claimed under that.
 func (p *Pop) Claim(ctx context.Context, l *Link, c *Claim) (*Claimed, error) {
 	if !p.due.Swap(false) || p.link != l {
 		p.Close()
-		p.link, p.id = l, l.ids.Add(1)
+		p.link, p.id, p.lease = l, l.ids.Add(1), c.Lease
 		l.mu.Lock()
 		l.pops[p.id] = p
 		l.mu.Unlock()
 	}
+	c.Lease = p.lease
 	r, err := l.call(ctx, &request{ID: p.id, Claim: c}, p.Close)
 	if err != nil {
 		p.forget()
@@ -180,6 +218,9 @@ func (p *Pop) forget() {
 	if l := p.link; l != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
+		if l.pops[p.id] != nil {
+			l.ended = append(l.recentlyEnded(), endedPop{p.lease, time.Now()})
+		}
 		delete(l.pops, p.id)
 		p.link = nil
 	}

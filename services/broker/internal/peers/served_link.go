@@ -57,7 +57,10 @@ func (l *servedLink) receive(r *request) {
 		l.calls.Go(func() { p.claim(r) })
 	case r.Cancel:
 		if p := l.pop(r.ID, false); p != nil {
-			l.calls.Go(p.cancel)
+			l.calls.Go(func() {
+				defer l.track(r)() // it may have to hand a lease back, which the peer does if the link closes
+				p.cancel()
+			})
 		}
 	case r.NeedsHints:
 		l.forwarder.peerNeedsHints.set()
@@ -86,9 +89,7 @@ func (l *servedLink) serve(ctx context.Context, r *request, name string, bytes i
 		ctx, span = l.engine.Tracer.Start(trace.ContextWithRemoteSpanContext(ctx, parent), name, trace.WithSpanKind(trace.SpanKindServer))
 		defer span.End()
 	}
-	l.mu.Lock()
-	l.running[r] = time.Now()
-	l.mu.Unlock()
+	defer l.track(r)()
 	memory, rejected := l.engine.Memory.Reservation(), Overloaded
 	defer memory.Release()
 	if l.engine.Ready() != nil || l.stream.open.Err() != nil {
@@ -99,9 +100,18 @@ func (l *servedLink) serve(ctx context.Context, r *request, name string, bytes i
 	if rejected != "" {
 		l.stream.send(&response{ID: r.ID, Rejected: rejected})
 	}
+}
+
+// track counts a call as running until done is called.
+func (l *servedLink) track(r *request) (done func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.running, r)
+	l.running[r] = time.Now()
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.running, r)
+	}
 }
 
 func (l *servedLink) runningFor(age time.Duration) bool {
