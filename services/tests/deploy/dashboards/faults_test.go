@@ -169,9 +169,9 @@ func TestExhaustedPoolRaisesAnAlert(t *testing.T) {
 		clients.Go(func() {
 			queue := fmt.Sprintf("load-%d", c)
 			for ctx.Err() == nil {
-				// Rejections are expected here.
-				_, _ = i.TryPush(ctx, harness.Item{Queue: queue, Payload: payload})
-				_, _ = i.TryPop(ctx, harness.PopPath(queue, "autoAck=true"))
+				// Rejections are expected here. A pop of one partition needs a connection of its own, while those of a queue share one.
+				_, _ = i.TryPush(ctx, harness.Item{Queue: queue, Partition: "p", Payload: payload})
+				_, _ = i.TryPop(ctx, harness.PopPartitionPath(queue, "p", "autoAck=true"))
 			}
 		})
 	}
