@@ -201,7 +201,7 @@ func TestPeakMemoryOfASmallPodStaysWithinTheFormula(t *testing.T) {
 		"compressible":   func() string { return strings.Repeat("x", 100_000) },
 	} {
 		pushPayloads(t, b, queue, 400, payload)
-		together("40 groups of "+queue+" messages", 40, func(g int) {
+		together("200 groups of "+queue+" messages", 200, func(g int) {
 			call(http.MethodGet, harness.PopPath(queue, fmt.Sprintf("batch=200&consumerGroup=g%d", g)), "", http.StatusOK, http.StatusTooManyRequests)
 		})
 	}

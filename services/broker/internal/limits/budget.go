@@ -167,6 +167,10 @@ func (b *Budget) grant() {
 			if !b.fits(w.hold, w.bytes) {
 				break
 			}
+			if w.bytes-w.hold.bytes > b.free(c) {
+				e = b.firstHolder(c)
+				w = e.Value.(*budgetWaiter)
+			}
 			b.waiting[c].Remove(e)
 			b.stalled[w.hold.class] -= w.hold.bytes
 			w.hold.set(w.bytes, c)
@@ -177,6 +181,17 @@ func (b *Budget) grant() {
 		close(b.repaid)
 		b.repaid = nil
 	}
+}
+
+// firstHolder returns the waiter that may exceed the budget: the first that already holds bytes of the class, or else the
+// first. It frees those bytes when it ends, while one without any could take its share and wait again, as could all behind it.
+func (b *Budget) firstHolder(c sizeClass) *list.Element {
+	for e := b.waiting[c].Front(); e != nil; e = e.Next() {
+		if h := e.Value.(*budgetWaiter).hold; h.bytes > 0 && h.class == c {
+			return e
+		}
+	}
+	return b.waiting[c].Front()
 }
 
 // Reservation is one request's share of a Budget. It is not safe for concurrent use, and must not be

@@ -84,6 +84,20 @@ func TestGrowingReservationsDoNotDeadlock(t *testing.T) {
 	})
 }
 
+func TestNewRequestsDoNotExceedTheBudgetAheadOfGrowingOnes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := limits.NewBudget(size)
+		holder, fresh := take(t, b, size), b.Reservation()
+		admitted := grow(t.Context(), &fresh, size/2)
+		grown := grow(t.Context(), holder, size+1)
+		require.Empty(t, admitted, "it would take its share and then wait to grow too")
+		require.NoError(t, <-grown)
+		holder.Release()
+		require.NoError(t, <-admitted)
+	})
+}
+
 func TestGrowingReservationsDoNotWaitForAnIdleOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
