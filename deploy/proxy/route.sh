@@ -10,11 +10,14 @@ fail() {
 	exit 1
 }
 send() { socat -t 30 stdio "unix-connect:$socket"; }
-# apply sends commands that print nothing when they succeed.
+# apply sends commands that print nothing when they succeed. A connection gets only as many as fit HAProxy's
+# buffer, because HAProxy can drop the end of a longer input without an error.
 apply() {
-	local response
-	response=$(paste -s -d ';' | send)
-	[ -z "$response" ] || fail "HAProxy did not accept the map: $response"
+	local commands response
+	while mapfile -t -n 100 commands && ((${#commands[@]})); do
+		response=$(IFS=';' && send <<<"${commands[*]}")
+		[ -z "$response" ] || fail "HAProxy did not accept the map: $response"
+	done
 }
 
 read -ra tenants <<<"$(tr ',\n[:upper:]' '  [:lower:]' <<<"${*:2}")"
@@ -41,6 +44,9 @@ mv cells.map.new cells.map
 sync .
 
 version=$(send <<<"prepare map cells.map" | sed -n 's/^New version created: //p')
-tr -d '\r' <cells.map | awk -v version="$version" 'NF && $1 !~ /^#/ { print "add map @" version " cells.map", $1, $2 }' | apply
+entries=$(tr -d '\r' <cells.map | awk -v version="$version" 'NF && $1 !~ /^#/ { print "add map @" version " cells.map", $1, $2 }')
+apply <<<"$entries"
+added=$(send <<<"show map @$version cells.map" | awk 'NF' | wc -l)
+((added == $(wc -l <<<"$entries"))) || fail "HAProxy has received only $added routes and keeps its previous map; run this again"
 apply <<<"commit map @$version cells.map"
 echo "cell $cell: ${#tenants[@]} routed"
