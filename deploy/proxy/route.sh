@@ -47,6 +47,6 @@ version=$(send <<<"prepare map cells.map" | sed -n 's/^New version created: //p'
 entries=$(tr -d '\r' <cells.map | awk -v version="$version" 'NF && $1 !~ /^#/ { print "add map @" version " cells.map", $1, $2 }')
 apply <<<"$entries"
 added=$(send <<<"show map @$version cells.map" | awk 'NF' | wc -l)
-((added == $(wc -l <<<"$entries"))) || fail "HAProxy has received only $added routes and keeps its previous map; run this again"
+((added == $(wc -l <<<"$entries"))) || fail "HAProxy has received only $added of the routes and keeps its previous map; run this again"
 apply <<<"commit map @$version cells.map"
 echo "cell $cell: ${#tenants[@]} routed"

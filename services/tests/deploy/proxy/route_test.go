@@ -103,3 +103,24 @@ func TestTheMapAndItsScript(t *testing.T) {
 	c.requireStored(t, h.Client, "a", moved, tenantHeader, moved)
 	c.requireStored(t, h.Client, "a", stays, tenantHeader, stays)
 }
+
+func TestAMapThatArrivesInPartIsNotUsed(t *testing.T) {
+	t.Parallel()
+	c := startCells(t, harness.TenancyByHeader()...)
+	startup := filepath.Join(t.TempDir(), "startup.sh")
+	h := harness.StartHAProxy(t, c, "QUEEN_PROXY_TENANCY=header", "BASH_ENV="+startup)
+	h.Route(t, "b", stays)
+
+	// HAProxy cannot be made to drop input on demand, so the script's socat sends only the first command of each batch.
+	require.NoError(t, os.WriteFile(startup, []byte(`socat() { cut -d';' -f1 | command socat "$@"; }`), 0o600))
+	output, err := h.TryRoute(t, "b", moved)
+	require.Error(t, err, output)
+	require.Contains(t, output, "received only 1 of the routes and keeps its previous map")
+	c.requireStored(t, h.Client, "b", stays, tenantHeader, stays)
+	c.requireStored(t, h.Client, "a", moved, tenantHeader, moved)
+
+	require.NoError(t, os.Remove(startup))
+	h.Route(t, "b", moved)
+	c.requireStored(t, h.Client, "b", stays, tenantHeader, stays)
+	c.requireStored(t, h.Client, "b", moved, tenantHeader, moved)
+}
