@@ -59,5 +59,9 @@ func lockFolder(path string) (func(), error) {
 	if _, err := f.WriteAt([]byte(strconv.Itoa(os.Getpid())+"\n"), 0); err != nil {
 		return nil, fmt.Errorf("write lock file: %w", err)
 	}
-	return func() { _ = f.Close() }, nil
+	return func() {
+		// A child shares the lock until its exec, so closing the file alone may not release it.
+		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN)
+		_ = f.Close()
+	}, nil
 }

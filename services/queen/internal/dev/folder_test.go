@@ -3,9 +3,12 @@ package dev
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -23,6 +26,19 @@ func TestFolderHasOneUserAtATime(t *testing.T) {
 	unlock, err = openFolder(dir)
 	require.NoError(t, err)
 	unlock()
+}
+
+func TestFolderIsFreeAfterUnlockWhileProgramsStart(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	var programs sync.WaitGroup
+	defer programs.Wait()
+	for range 100 {
+		unlock, err := openFolder(dir)
+		require.NoError(t, err)
+		programs.Go(func() { assert.NoError(t, exec.CommandContext(t.Context(), "true").Run()) })
+		unlock()
+	}
 }
 
 func TestForeignDatabaseFolderIsRejected(t *testing.T) {
