@@ -26,7 +26,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20270104225449-3b3d8fc806a7 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20270105042752-c80a5e3ba74a // indirect
 )
 
 require (
