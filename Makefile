@@ -352,8 +352,8 @@ fuzz: test-binaries ## Run every fuzz test for a short time (FUZZTIME=30s)
 	[ -z "$$failed" ] || { echo "failed:$$failed" >&2; exit 1; }
 
 # The cluster test builds images for this machine's architecture under a new tag, because a cluster
-# keeps its cached image for a tag that it has seen.
-IMAGE_TAG ?= e2e-$(shell date +%s)
+# keeps its cached image for a tag that it has seen. With ?=, each use would read the clock again.
+IMAGE_TAG := $(or $(IMAGE_TAG),e2e-$(shell date +%s))
 E2E       := $(BIN)/chart-e2e
 
 .PHONY: chart-e2e
