@@ -110,7 +110,7 @@ func TestSendFromTriggersUnderEveryIsolationLevel(t *testing.T) {
 				require.NoError(t, err, level)
 			})
 		}
-		require.Equal(t, []string{"application_roles", "log_staged", "queue_defaults", "queues", "suspended_tenants", "system_state"}, scan[[]string](t, db, `
+		require.Equal(t, []string{"application_roles", "encrypting_names", "log_staged", "queue_defaults", "queues", "suspended_tenants", "system_state"}, scan[[]string](t, db, `
 			SELECT array_agg(DISTINCT c.relname::text) FROM pg_locks AS l JOIN pg_class AS c ON c.oid = l.relation
 			JOIN pg_stat_activity AS a ON a.pid = l.pid
 			WHERE a.usename = $1 AND c.relkind = 'r' AND c.relnamespace = 'queen'::regnamespace`, app.Config().User), "no lock of the log")

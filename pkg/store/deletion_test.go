@@ -53,6 +53,7 @@ var keptTables = map[string][]string{
 	"holds the positions at which sweepers start to read":                     {"queen.scan_starts", "queen.scan_rewinds"},
 	"holds counts by id, which expire":                                        {"queen.backlog_samples", "queen.backlog_counts"},
 	"holds times of polls, which need no queue and expire":                    {"queen.consumer_polls"},
+	"passes encryption on to the next queue of the name":                      {"queen.encrypting_names"},
 	"holds nothing of a queue": {
 		"queen.spool_erasures", "queen.spool_reports", "queen.tenant_stats", "queen.suspended_tenants",
 		"queen.application_roles", "queen.queue_defaults", "queen.ephemeral_queues", "queen.ephemeral_quota", "queen.kv", "queen.kv_quota", "queen.kv_usage",

@@ -32,6 +32,7 @@ var tenantInserts = map[string]string{
 	"queen.retention_history":        `(tenant_id, retention_type) VALUES ($1, 'retention')`,
 	"queen.log_staged":               `(tenant_id, shard, message_id, queue, partition, payload) VALUES ($1, 63, gen_random_uuid(), 'new', 'p', '1')`,
 	"queen.log_staged_delayed":       `(tenant_id, deliver_at, message_id, queue, partition, payload) VALUES ($1, now(), gen_random_uuid(), 'new', 'p', '1')`,
+	"queen.encrypting_names":         `VALUES ($1, 'old')`,
 	"queen.log_staged_deletions":     `VALUES ($1, 'old', now(), pg_current_snapshot())`,
 	"queen.log_timers":               `(tenant_id, queue, timer_key, partition, deliver_at, txn, message_id, payload) VALUES ($1, 'q', 'k', 'p', now(), 't', gen_random_uuid(), '1')`,
 	"queen.log_schedules":            `(tenant_id, queue, schedule_key, partition, every_ms, next_at, payload) VALUES ($1, 'q', 'k', 'p', 1000, now(), '1')`,

@@ -1,7 +1,7 @@
 -- The defaults of new queues: those of the installation, overlaid with a tenant's own. 012_configure_defaults.sql writes them.
 --
 -- Locks: queue_set_columns_v1 updates a queue that its caller has locked or created.
--- Re-applying is safe: the table is only created, and the functions keep their signatures.
+-- Re-applying is safe: the tables are only created, and the functions keep their signatures.
 
 -- The defaults of the installation are the row queue_defaults of system_state, an object with the same two members.
 CREATE TABLE IF NOT EXISTS queen.queue_defaults (
@@ -10,6 +10,15 @@ CREATE TABLE IF NOT EXISTS queen.queue_defaults (
     columns   JSONB NOT NULL  -- what they mean for a row of queues
 );
 SELECT queen.grant_added_table_v1('queen.queue_defaults', '{INSERT,UPDATE,DELETE}');
+
+-- The names of deleted queues that encrypted although the defaults do not. A producer or a polling worker creates such a
+-- queue again, and it must then encrypt too. Only queue_end_encryption_v1 and the tenant's erasure remove a name.
+CREATE TABLE IF NOT EXISTS queen.encrypting_names (
+    tenant_id UUID NOT NULL,
+    queue     TEXT NOT NULL,
+    PRIMARY KEY (tenant_id, queue)
+);
+SELECT queen.grant_added_table_v1('queen.encrypting_names', '{INSERT,DELETE}');
 
 -- Returns the defaults that apply to a tenant. r_source is tenant if it has some of its own, and else installation or none.
 CREATE OR REPLACE FUNCTION queen.queue_defaults_v1(p_tenant UUID, OUT r_options JSONB, OUT r_columns JSONB, OUT r_source TEXT)
@@ -32,7 +41,20 @@ BEGIN
 END
 $$;
 
--- Returns a queue or, if it does not exist, a row with only the columns that its tenant's defaults will set. Writers
+-- Returns what a new queue of some name starts with: its tenant's defaults, and encryption if a deleted one had it.
+CREATE OR REPLACE FUNCTION queen.new_queue_options_v1(p_tenant UUID, p_queue TEXT, OUT r_options JSONB, OUT r_columns JSONB)
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    SELECT d.r_options, d.r_columns INTO r_options, r_columns FROM queen.queue_defaults_v1(p_tenant) AS d;
+    IF EXISTS (SELECT FROM queen.encrypting_names AS n WHERE n.tenant_id = p_tenant AND n.queue = p_queue COLLATE "default") THEN
+        r_options := r_options || '{"encryptionEnabled": true}';
+        r_columns := r_columns || '{"encryption_enabled": true}';
+    END IF;
+END
+$$;
+
+-- Returns a queue or, if it does not exist, a row with only the columns that new_queue_options_v1 will set. Writers
 -- need it because they encrypt and deduplicate before their statement creates the queue.
 CREATE OR REPLACE FUNCTION queen.queue_or_defaults_v1(p_tenant UUID, p_queue TEXT)
 RETURNS queen.queues
@@ -43,7 +65,7 @@ DECLARE
 BEGIN
     -- The caller's collation would keep the lookup from using the index.
     SELECT * INTO q FROM queen.queues AS x WHERE x.tenant_id = p_tenant AND x.name = p_queue COLLATE "default";
-    RETURN CASE WHEN FOUND THEN q ELSE jsonb_populate_record(q, (queen.queue_defaults_v1(p_tenant)).r_columns) END;
+    RETURN CASE WHEN FOUND THEN q ELSE jsonb_populate_record(q, (queen.new_queue_options_v1(p_tenant, p_queue)).r_columns) END;
 END
 $$;
 

@@ -110,6 +110,7 @@ BEGIN
     -- queen.send asks for every message, so this reads no more than it must. The caller's collation would keep it from using the index.
     RETURN COALESCE(
         (SELECT q.encryption_enabled IS TRUE FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue COLLATE "default"),
+        (SELECT TRUE FROM queen.encrypting_names AS n WHERE n.tenant_id = p_tenant AND n.queue = p_queue COLLATE "default"),
         (SELECT d.options -> 'encryptionEnabled' = 'true' FROM queen.queue_defaults AS d WHERE d.tenant_id = p_tenant),
         (SELECT s.value #> '{options,encryptionEnabled}' = 'true' FROM queen.system_state AS s WHERE s.key = 'queue_defaults'), FALSE);
 END

@@ -67,7 +67,7 @@ BEGIN
 END
 $$;
 
--- Creates the partitions that have no id in p_pids, with their queues and cursors. A new queue gets its tenant's defaults, and
+-- Creates the partitions that have no id in p_pids, with their queues and cursors. A new queue gets new_queue_options_v1, and
 -- otherwise takes namespace and task from its dotted name. Empty queue names are skipped, so the caller sees them as unresolved.
 --
 -- Existing partitions are left out, so that provisioning never blocks on a concurrent writer (invariant
@@ -85,12 +85,13 @@ AS $$
 DECLARE
     v_queue     UUID;
     v_tenant    UUID;
+    v_name      TEXT;
     v_at        TIMESTAMPTZ;
     v_queue_ids UUID[];
     v_created   UUID[];
 BEGIN
     PERFORM queen.require_active_tenant_v1(u.id) FROM unnest(p_tenants) AS u (id) GROUP BY u.id;
-    FOR v_queue, v_tenant IN
+    FOR v_queue, v_tenant, v_name IN
         INSERT INTO queen.queues (tenant_id, name, namespace, task)
         SELECT d.tenant, d.name, split_part(d.name, '.', 1), split_part(d.name, '.', 2)
         FROM (
@@ -100,9 +101,9 @@ BEGIN
             ORDER BY 1, 2
         ) AS d
         ON CONFLICT (tenant_id, name) DO NOTHING
-        RETURNING id, tenant_id
+        RETURNING id, tenant_id, name
     LOOP
-        PERFORM queen.queue_set_columns_v1(v_queue, d.r_columns) FROM queen.queue_defaults_v1(v_tenant) AS d WHERE d.r_columns <> '{}';
+        PERFORM queen.queue_set_columns_v1(v_queue, d.r_columns) FROM queen.new_queue_options_v1(v_tenant, v_name) AS d WHERE d.r_columns <> '{}';
     END LOOP;
 
     -- The outer sort locks all queues before the first insert.

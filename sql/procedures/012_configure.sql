@@ -289,7 +289,8 @@ BEGIN
 END
 $$;
 
--- Switches encryptionEnabled off. What is stored stays encrypted. For an unknown queue it returns {"error": text}.
+-- Switches encryptionEnabled off, also for the name of a deleted queue. What is stored stays encrypted. For an unknown
+-- queue it returns {"error": text}.
 CREATE OR REPLACE FUNCTION queen.queue_end_encryption_v1(p_queue TEXT, p_tenant UUID)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -300,16 +301,17 @@ DECLARE
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
     SELECT q.id, q.encryption_enabled IS TRUE INTO v_queue, v_was FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue FOR NO KEY UPDATE;
-    IF NOT FOUND THEN
+    DELETE FROM queen.encrypting_names AS n WHERE n.tenant_id = p_tenant AND n.queue = p_queue;
+    IF NOT FOUND AND v_queue IS NULL THEN
         RETURN jsonb_build_object('error', 'Queue not found');
     END IF;
     UPDATE queen.queues AS q SET encryption_enabled = FALSE WHERE q.id = v_queue AND v_was;
-    RETURN jsonb_build_object('queue', p_queue, 'encryptionEnabled', FALSE, 'changed', v_was);
+    RETURN jsonb_build_object('queue', p_queue, 'encryptionEnabled', FALSE, 'changed', v_was IS NOT FALSE);
 END
 $$;
 
--- Returns the id and all options of a queue, for the broker's settings cache. For an unknown queue it returns no row or, if its
--- tenant has defaults, those with the nil id, so that brokers of any generation encrypt its first messages.
+-- Returns the id and all options of a queue, for the broker's settings cache. For an unknown queue it returns no row or, if
+-- new_queue_options_v1 has any, those with the nil id, so that brokers of any generation encrypt its first messages.
 CREATE OR REPLACE FUNCTION queen.queue_settings_v2(p_queue TEXT, p_tenant UUID)
 RETURNS TABLE (r_id UUID, r_options JSONB)
 LANGUAGE sql STABLE
@@ -317,6 +319,6 @@ AS $$
     SELECT q.id, queen.queue_options_v1(q) FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue
     UNION ALL
     SELECT '00000000-0000-0000-0000-000000000000', queen.queue_options_in_effect_v1('{"leaseTime": 60}' || d.r_options)
-    FROM queen.queue_defaults_v1(p_tenant) AS d WHERE d.r_options <> '{}'
+    FROM queen.new_queue_options_v1(p_tenant, p_queue) AS d WHERE d.r_options <> '{}'
     LIMIT 1
 $$;

@@ -214,7 +214,7 @@ $$;
 
 -- Deletes a queue. A small one is wholly gone on return; the maintainer removes the rest of a large one.
 -- Its timers and schedules go at once, because they would create it again without its options. A caller can delete
--- most timers in steps before.
+-- most timers in steps before. If it encrypts, so will the next queue of its name.
 --
 -- A concurrent push either commits first, or raises 40001 without writing anything, and its retry creates
 -- the queue again.
@@ -231,15 +231,16 @@ AS $$
 DECLARE
     c_partitions CONSTANT INT := 1000;
     c_rows       CONSTANT INT := 5000;
-    v_queue UUID;
-    v_many  BOOLEAN;
+    v_queue    UUID;
+    v_encrypts BOOLEAN;
+    v_many     BOOLEAN;
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
     PERFORM queen.delete_queue_timers_v1(p_queue, p_tenant, NULL);
     -- This waits for a sweeper that is firing a schedule, so the message that it stages is discarded below.
     DELETE FROM queen.log_schedules AS s
     WHERE s.tenant_id = p_tenant AND s.queue = p_queue AND EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
-    SELECT q.id INTO v_queue
+    SELECT q.id, q.encryption_enabled INTO v_queue, v_encrypts
     FROM queen.queues AS q
     WHERE q.tenant_id = p_tenant AND q.name = p_queue
     FOR UPDATE;
@@ -287,6 +288,8 @@ BEGIN
         PERFORM pg_advisory_xact_lock(queen.log_writers_key_v1(v_queue));
     END IF;
     BEGIN
+        INSERT INTO queen.encrypting_names SELECT p_tenant, p_queue WHERE v_encrypts AND NOT queen.queue_encrypts_v1(p_tenant, p_queue)
+        ON CONFLICT DO NOTHING;
         INSERT INTO queen.spool_fences (id, revoked_at) VALUES (queen.log_deletion_fence_v1(p_tenant, p_queue), clock_timestamp())
         ON CONFLICT (id) DO UPDATE SET revoked_at = EXCLUDED.revoked_at;
     EXCEPTION WHEN disk_full THEN

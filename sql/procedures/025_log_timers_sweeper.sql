@@ -3,14 +3,14 @@
 -- Locks: a claim takes rows of queen.log_timers with SKIP LOCKED, so it cannot deadlock on them.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Reports whether this session has no key to encrypt with although a queue has encryptionEnabled.
+-- Reports whether this session has no key to encrypt with although a queue has or would get encryptionEnabled.
 -- If not, it may fire every timer that is in the clear, without a call of log_timer_fireable_v1.
 CREATE OR REPLACE FUNCTION queen.log_timers_keyless_v1()
 RETURNS BOOLEAN
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-    RETURN queen.current_key_id_v1() IS NULL AND EXISTS (SELECT FROM queen.encryption_uses_v1());
+    RETURN queen.current_key_id_v1() IS NULL AND (EXISTS (SELECT FROM queen.encryption_uses_v1()) OR EXISTS (SELECT FROM queen.encrypting_names));
 END
 $$;
 

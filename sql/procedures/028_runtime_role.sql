@@ -22,6 +22,7 @@ AS $$
         ('queen.log_segments', 'INSERT DELETE'),
         ('queen.log_txns', 'INSERT DELETE'),
         ('queen.log_writes', 'INSERT DELETE'),
+        ('queen.encrypting_names', 'INSERT DELETE'),
         ('queen.backlog_samples', 'INSERT DELETE'),
         ('queen.backlog_counts', 'INSERT DELETE'),
         ('queen.system_state', 'INSERT UPDATE'),

@@ -29,6 +29,7 @@ AS $$
     VALUES
         (10, 'queen.queues', 'queues', TRUE, NULL, NULL, NULL),
         (15, 'queen.queue_defaults', 'rows', TRUE, 'x.tenant_id = $1', NULL, NULL),
+        (17, 'queen.encrypting_names', 'rows', TRUE, 'x.tenant_id = $1', NULL, NULL),
         (20, 'queen.log_timers', 'rows', TRUE, 'x.tenant_id = $1', 'pg_column_size(x.payload)', 'queue, timer_key'),
         (30, 'queen.log_schedules', 'rows', TRUE, 'x.tenant_id = $1', 'pg_column_size(x.payload)', 'queue, schedule_key'),
         (40, 'queen.log_staged_delayed', 'rows', TRUE, 'x.tenant_id = $1', 'pg_column_size(x.payload)', NULL),

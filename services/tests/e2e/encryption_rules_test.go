@@ -244,6 +244,42 @@ func TestSendToAnEncryptingQueueNeedsAGrantThatAllowsIt(t *testing.T) {
 	require.ErrorContains(t, send(`'q', '1'`), rejected)
 }
 
+func TestADeletedQueueEncryptsWhenItIsCreatedAgain(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t, keyEnv(firstKey)...)
+	b.Put(t, "/api/v1/queue-defaults", `{"options":{"encryptionEnabled":false,"leaseTime":9}}`)
+	b.Configure(t, "q", encrypting)
+	for by, create := range map[string]func(){
+		"push":      func() {},
+		"pop":       func() { b.Pop(t, "q", "consumerGroup=worker") },
+		"configure": func() { b.Configure(t, "q", `{"encryptionEnabled":false}`) },
+		"timer": func() {
+			require.Equal(t, http.StatusOK, postTimers(t, b, timerOf("q", "k", 0, secretOf("timer"), "")).Status)
+			require.Empty(t, placesOfSecret(t, b.DB))
+			require.Zero(t, harness.Sweep(t, b.DB, keyEnv(firstKey), "run-once").Code)
+			require.True(t, b.DB.HasQueue(t, "q"))
+		},
+	} {
+		b.DeleteQueue(t, "q")
+		create()
+		b.PushQueued(t, secretItem("q", by))
+		require.Empty(t, placesOfSecret(t, b.DB), by)
+	}
+
+	b.DeleteQueue(t, "q")
+	_, err := b.DB.Pool.Exec(t.Context(), `SELECT queen.send('q', '1')`)
+	require.ErrorContains(t, err, "encrypts its payloads")
+	require.Equal(t, true, b.Delete(t, "/api/v1/resources/queues/q/encryption").Object(t)["changed"])
+	b.PushQueued(t, secretItem("q", "plain"))
+	require.Contains(t, placesOfSecret(t, b.DB), "segments")
+
+	t.Log("names that the defaults cover are not kept, or temporary queues would add up")
+	b.Put(t, "/api/v1/queue-defaults", `{"options":`+encrypting+`}`)
+	b.PushQueued(t, secretItem("temporary", "a"))
+	b.DeleteQueue(t, "temporary")
+	require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.encrypting_names`))
+}
+
 func TestDeletingAQueueDeletesWhatWouldCreateItAgain(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)

@@ -899,6 +899,7 @@ paths:
       description: |
         Switches `encryptionEnabled` off, so that new payloads are stored in the clear. What is stored stays encrypted and still needs
         its key. If the defaults of new queues encrypt, a `/configure` that omits the option switches it on again.
+        It also works for a deleted queue that encrypted, whose name otherwise passes the option on to the next queue.
       tags: [queues]
       x-queen-access: admin
       parameters:

@@ -60,8 +60,8 @@ func newQueueEndEncryption(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "end-encryption QUEUE",
 		Short: "Let a queue store new payloads in the clear",
-		Long: `Let a queue store new payloads in the clear, which "queue configure" and "apply" never do.
-What is stored stays encrypted, and still needs its key.`,
+		Long: `Let a queue store new payloads in the clear, which "queue configure", "apply" and "queue delete" never do.
+What is stored stays encrypted, and still needs its key. The queue may be a deleted one.`,
 		Example:           `  queenctl queue end-encryption orders --yes`,
 		Args:              nameArgs(1, 1),
 		ValidArgsFunction: completeArgs(a.completeQueues),

@@ -478,6 +478,7 @@ export interface paths {
          * End the encryption of a queue
          * @description Switches `encryptionEnabled` off, so that new payloads are stored in the clear. What is stored stays encrypted and still needs
          *     its key. If the defaults of new queues encrypt, a `/configure` that omits the option switches it on again.
+         *     It also works for a deleted queue that encrypted, whose name otherwise passes the option on to the next queue.
          */
         delete: operations["endEncryption"];
         options?: never;
