@@ -188,6 +188,9 @@ preflight:
   # -- Run the job. Switch it off for an upgrade while the database is down, or one that itself
   # creates the database or something that the brokers mount
   enabled: true
+  # -- [Upgrade steps](../../docs/upgrades.md#from-040) that you have taken or do not need, as the
+  # job names them
+  confirm: []
   # -- Annotations of the job's pod, in addition to the brokers'
   podAnnotations: {}
 
@@ -362,7 +365,7 @@ broker:
   # is less
   maxBodyMiB: null
   # -- (object) Options of new queues; `examples/ha.yaml` has the recommended ones. By default the
-  # stored ones stay as they are, and `{}` removes them
+  # stored ones stay as they are. `{}` removes them, apart from `encryptionEnabled`
   queueDefaults: null
   # -- Serve the web dashboard at `/` of the API's port
   dashboard: true
@@ -541,7 +544,8 @@ hints:
 # By default, the chart generates a secret that signs tokens, and the notes show how to get one.
 auth:
   # -- (bool) Require a JSON web token from clients; defaults to true. An upgrade of brokers that
-  # need no token fails until this is set
+  # need no token fails until this is set, unless they keep `tenancy.header` and so stay without
+  # tokens
   enabled: null
   # -- Accepted algorithms: `HS256`, `HS384`, `HS512`, `RS256` (which includes the longer ones),
   # `RS384`, `RS512`, `PS256`, `PS384`, `PS512`,

@@ -20,9 +20,8 @@ const oldDefaults = `{auth: {enabled: false, skipPaths: [/health, /metrics/prome
 
 // running describes the brokers that an upgrade finds.
 type running struct {
-	resource    string // deployments or statefulsets; empty if there are no brokers
-	variables   string // NAME=VALUE, separated by spaces
-	annotations string // members of a JSON object
+	resource  string // deployments or statefulsets; empty if there are no brokers
+	variables string // NAME=VALUE, separated by spaces
 }
 
 func (b running) upgrade(t *testing.T, values, pairs string) (manifest.Objects, error) {
@@ -35,10 +34,10 @@ func (b running) upgrade(t *testing.T, values, pairs string) (manifest.Objects, 
 			env = append(env, fmt.Sprintf(`{"name":%q,"value":%q}`, name, value))
 		}
 		cluster["/apis/apps/v1/namespaces/default/"+b.resource+"/queen-broker"] = fmt.Sprintf(`{"apiVersion":"apps/v1","kind":%q,
-			"metadata":{"name":"queen-broker","annotations":{%s}},
+			"metadata":{"name":"queen-broker"},
 			"spec":{"replicas":2,"template":{"spec":{"serviceAccountName":"before",
 			"volumes":[{"name":"queen-database-login","secret":{"secretName":"x"}}],"containers":[{"name":"broker","env":[%s]}]}}}}`,
-			map[string]string{"deployments": "Deployment", "statefulsets": "StatefulSet"}[b.resource], b.annotations, strings.Join(env, ","))
+			map[string]string{"deployments": "Deployment", "statefulsets": "StatefulSet"}[b.resource], strings.Join(env, ","))
 	}
 	text, err := helm.NewServer(t, "1.37", cluster).Template(helm.Rendering{Upgrade: true, Values: helm.Values{YAML: values, Set: withDatabase(pairs)}})
 	if err != nil {
@@ -54,9 +53,8 @@ func TestAnUpgradeNeedsAChoiceWhereADefaultHasChanged(t *testing.T) {
 		reset  = "with --reset-then-reuse-values"
 	)
 	open, closed := running{resource: "deployments"}, running{resource: "deployments", variables: "JWT_ENABLED=true"}
-	limited := running{resource: "deployments", variables: "JWT_ENABLED=true JWT_QUEUES_CLAIM=scope"}
-	confirmed := limited
-	confirmed.annotations = `"queen-queues-claim":"required"`
+	proxied := running{resource: "deployments", variables: "QUEEN_TENANCY_HEADER=true"}
+	const header = "tenancy.header=true tenancy.trustedProxy=true"
 	for name, c := range map[string]struct {
 		before        running
 		values, pairs string
@@ -80,9 +78,12 @@ func TestAnUpgradeNeedsAChoiceWhereADefaultHasChanged(t *testing.T) {
 			"JWT_SKIP_PATHS": "/health,/metrics,/", "PG_USE_SSL": "", "PGSSLMODE": "", "QUEEN_QUEUE_DEFAULTS": "",
 		}},
 
-		"an optional claim becomes required": {before: limited, pairs: "auth.claims.queues=scope", rejected: "annotate deployment/queen-broker queen-queues-claim=required"},
-		"that claim is confirmed":            {before: confirmed, pairs: "auth.claims.queues=scope"},
-		"that claim is new":                  {before: closed, pairs: "auth.claims.queues=scope"},
+		"behind a proxy":              {before: proxied, pairs: header, want: map[string]string{"JWT_ENABLED": "false", "QUEEN_TENANCY_HEADER": "true"}},
+		"behind a proxy, adds tokens": {before: proxied, pairs: header + " auth.enabled=true", want: map[string]string{"JWT_ENABLED": "true"}},
+		"behind a proxy, adds a key":  {before: proxied, pairs: header + " auth.existingSecret=key", rejected: "set auth.enabled=true"},
+		"drops the proxy":             {before: proxied, rejected: choose},
+		"open, adds a proxy":          {before: open, pairs: header, rejected: choose},
+		"with tokens, adds a proxy":   {before: closed, pairs: header, want: map[string]string{"JWT_ENABLED": "true"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -95,11 +96,6 @@ func TestAnUpgradeNeedsAChoiceWhereADefaultHasChanged(t *testing.T) {
 			requireVariables(t, objects, c.want)
 			_, checked := objects.Pod("preflight")
 			require.Equal(t, c.before.resource != "", checked)
-			for _, object := range objects {
-				if object.Name() == "Deployment/queen-broker" {
-					require.Equal(t, strings.Contains(c.pairs, "claims"), object.Meta.GetAnnotations()["queen-queues-claim"] != "", "the next upgrade reads the annotation")
-				}
-			}
 		})
 	}
 }
@@ -113,13 +109,14 @@ func TestAnUpgradeWithoutAClusterNeedsAChoice(t *testing.T) {
 func TestPreflightHasTheSettingsOfTheBrokers(t *testing.T) {
 	t.Parallel()
 	const file = helm.ChartDir + "/ci/full-values.yaml"
-	objects := renderAny(t, helm.Rendering{Upgrade: true, Values: helm.Values{Files: []string{file}, Set: []string{"preflight.podAnnotations.mesh=off"}}})
+	objects := renderAny(t, helm.Rendering{Upgrade: true, Values: helm.Values{Files: []string{file}, Set: []string{"preflight.podAnnotations.mesh=off", "preflight.confirm={send,audience}"}}})
 	broker, _ := objects.Pod("broker")
 	job, found := objects.Pod("preflight")
 	require.True(t, found)
 	want, got := broker.Env(), job.Env()
 	want["QUEEN_BOOT_DB_WAIT_MS"] = corev1.EnvVar{Name: "QUEEN_BOOT_DB_WAIT_MS", Value: "60000"}
 	want["LOG_LEVEL"] = corev1.EnvVar{Name: "LOG_LEVEL", Value: "error"}
+	want["QUEEN_PREFLIGHT_CONFIRM"] = corev1.EnvVar{Name: "QUEEN_PREFLIGHT_CONFIRM", Value: "send,audience"}
 	require.Equal(t, want, got)
 	require.Equal(t, broker.Spec.Containers[0].Image, job.Spec.Containers[0].Image)
 	require.Equal(t, broker.Spec.Containers[0].EnvFrom, job.Spec.Containers[0].EnvFrom)

@@ -91,13 +91,37 @@ func (w *Watch) observeKeys(f *findings, o metric.Int64Observer) {
 }
 
 // Err names the missing keys, or is nil if the last check found none.
-func (w *Watch) Err() error {
-	missing := w.last.Load().missing
-	if len(missing) == 0 {
+func (w *Watch) Err() error { return w.last.Load().err() }
+
+func (f *findings) err() error {
+	if len(f.missing) == 0 {
 		return nil
 	}
 	return fmt.Errorf("stored data needs the encryption key %s, which is in neither %s nor %s",
-		strings.Join(missing, " and "), keyVariable, oldKeysVariable)
+		strings.Join(f.missing, " and "), keyVariable, oldKeysVariable)
+}
+
+// Verify asks the database now, and returns an error if the process lacks any key.
+func (w *Watch) Verify(ctx context.Context) error {
+	found, err := w.read(ctx)
+	switch {
+	case err != nil:
+		return err
+	case found.keyless && len(found.missing) == 0:
+		return fmt.Errorf("a queue or the defaults have encryptionEnabled, so set %s, or end their encryption first", keyVariable)
+	}
+	return found.err()
+}
+
+func (w *Watch) read(ctx context.Context) (*findings, error) {
+	state, err := w.store.EncryptionState(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &findings{
+		needed: state.NeededKeys, missing: slices.DeleteFunc(slices.Clone(state.NeededKeys), w.keys.Has),
+		keyless: state.Queues > 0 && w.keys.Current() == nil,
+	}, nil
 }
 
 // Keyless reports whether the last check found a queue or defaults that encrypt, while the process has no key for that.
@@ -144,13 +168,11 @@ func (w *Watch) run(ctx context.Context) error {
 // check reads the state and logs what has changed. After a failure the last findings stay. That is
 // safe, because SQL never hands out data whose key the session lacks.
 func (w *Watch) check(ctx context.Context) {
-	state, err := w.store.EncryptionState(ctx)
+	now, err := w.read(ctx)
 	if err != nil {
 		w.log.DebugContext(ctx, "the needed encryption keys could not be read", logging.Err(err)) // other components report an outage
 		return
 	}
-	now := &findings{needed: state.NeededKeys, missing: slices.DeleteFunc(slices.Clone(state.NeededKeys), w.keys.Has)}
-	now.keyless = state.Queues > 0 && w.keys.Current() == nil
 	before := w.last.Swap(now)
 	if len(now.missing) > 0 && !slices.Equal(now.missing, before.missing) {
 		w.log.ErrorContext(ctx, "an encryption key is missing, so this process cannot read some of the data", logging.Err(w.Err()))

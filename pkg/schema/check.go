@@ -44,6 +44,16 @@ func Check(ctx context.Context, db *pgdb.DB) error {
 	})
 }
 
+// Installed returns the highest generation that has written to the database, or 0 if none is recorded.
+func Installed(ctx context.Context, db *pgdb.DB) (generation int, err error) {
+	err = db.Do(ctx, "read the schema's generation", func(ctx context.Context, conn *pgx.Conn) error {
+		rec, err := readRecord(ctx, conn)
+		generation = rec.generation
+		return err
+	})
+	return generation, err
+}
+
 // checkByHand accepts a database whose record is empty because an operator applied the files with
 // psql; the operator is then responsible for the version. The record is also briefly empty during
 // the first Apply, which is recognised by its lock, and in a dump without data, which is accepted only if

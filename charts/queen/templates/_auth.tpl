@@ -1,6 +1,8 @@
-{{/* Not empty if clients need a token. Only false itself opens the brokers. */}}
+{{/* Not empty if clients need a token. Only false itself opens the brokers, and an unset value keeps a proxy in place of tokens. */}}
 {{- define "queen.tokens" -}}
-{{- if ne (toString .Values.auth.enabled) "false" }}true{{ end -}}
+{{- if kindIs "invalid" .Values.auth.enabled -}}
+{{- if not (include "queen.keepsProxy" .) }}true{{ end -}}
+{{- else if ne (toString .Values.auth.enabled) "false" }}true{{ end -}}
 {{- end -}}
 
 {{/*
@@ -152,6 +154,6 @@ can change what a token must contain.
 {{- if $value }}{{ $given = append $given $name }}{{ end -}}
 {{- end -}}
 {{- with $given -}}
-{{- fail (printf "\n\nauth.enabled is false, so brokers would ignore %s: set auth.enabled=true to require tokens, or remove the rest to serve everyone.\n" (join ", " .)) -}}
+{{- fail (printf "\n\nTokens are off, so brokers would ignore %s: set auth.enabled=true to require tokens, or remove the rest to serve everyone.\n" (join ", " .)) -}}
 {{- end -}}
 {{- end -}}

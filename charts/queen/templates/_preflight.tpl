@@ -60,6 +60,7 @@ Helm writes them only after the hook, so the job reads them from a secret of its
 {{- if hasKey $own .name }}{{ $_ := set . "key" .name }}{{ $_ := set . "name" $copy }}{{ end -}}
 {{- end -}}
 {{- end -}}
+{{- with (.root.Values.preflight).confirm }}{{ $env = append $env (dict "name" "QUEEN_PREFLIGHT_CONFIRM" "value" (join "," .)) }}{{ end -}}
 {{- $volumes := (include "queen.certificates" . | fromJson).volumes -}}
 {{- range $volumes -}}
 {{- with .secret -}}

@@ -30,6 +30,17 @@ The sign is a default that has changed and not a key that is new, because a depe
 {{- if has "/metrics/prometheus" (.Values.auth.skipPaths | default list) }}true{{ end -}}
 {{- end -}}
 
+{{/*
+Not empty if a proxy authenticates the clients of the running brokers in place of tokens, and the values keep that proxy.
+Its clients have no tokens, so the default of auth.enabled would reject them all.
+*/}}
+{{- define "queen.keepsProxy" -}}
+{{- if .Values.tenancy.header -}}
+{{- $running := include "queen.running.variables" . | fromJson -}}
+{{- if and (eq (toString $running.QUEEN_TENANCY_HEADER) "true") (ne (toString $running.JWT_ENABLED) "true") }}true{{ end -}}
+{{- end -}}
+{{- end -}}
+
 {{- define "queen.guard.upgrade" -}}
 {{- $running := include "queen.running.variables" . | fromJson -}}
 {{- if include "queen.oldDefaults" . -}}
@@ -41,14 +52,8 @@ The sign is a default that has changed and not a key that is new, because a depe
 {{- fail (printf "\n\ndatabase.tls.enabled=false may be the default of chart 0.4.0 and not your choice: set database.tls.enabled=true, or to connect in the clear set database.tls.enabled=false %s.\n" $reset) -}}
 {{- end -}}
 {{- end -}}
-{{- if and (kindIs "invalid" .Values.auth.enabled) (include "queen.upgrading" .) (ne (toString $running.JWT_ENABLED) "true") -}}
+{{- if and (kindIs "invalid" .Values.auth.enabled) (include "queen.tokens" .) (include "queen.upgrading" .) (ne (toString $running.JWT_ENABLED) "true") -}}
 {{- fail (printf "\n\n%s: set auth.enabled=true and give every client a token, or auth.enabled=false to serve everyone.\n"
   (ternary "Without a cluster, Helm cannot see whether the running brokers need a token" "The running brokers need no token, but the chart now requires one by default" (empty $running))) -}}
-{{- end -}}
-{{- /* Brokers of 0.4.0 gave all queues to a token without the claim. */ -}}
-{{- $workload := include "queen.running" . | fromJson -}}
-{{- if and $running.JWT_QUEUES_CLAIM (include "queen.auth.variables" . | fromJson).JWT_QUEUES_CLAIM (not (dig "metadata" "annotations" "queen-queues-claim" "" $workload)) -}}
-{{- fail (printf "\n\nWith auth.claims.queues, brokers now reject tokens that lack this claim: give it to all tokens, with * for all queues, and run `kubectl -n %s annotate %s/%s queen-queues-claim=required`, or if the claim is called queues, set auth.claims.queues=\"\" to keep it optional.\n"
-  .Release.Namespace (lower $workload.kind) $workload.metadata.name) -}}
 {{- end -}}
 {{- end -}}

@@ -4,8 +4,6 @@
 {{- $replicas := include "queen.replicas" . -}}
 {{- $annotations := deepCopy (.set.annotations | default dict) -}}
 {{- if and $replicas (.set.autoscaling).enabled }}{{ $_ := set $annotations "queen-replicas-in-manifest" "true" }}{{ end -}}
-{{- /* queen.guard.upgrade reads this. */ -}}
-{{- if and (eq .name "broker") (include "queen.auth.variables" .root | fromJson).JWT_QUEUES_CLAIM }}{{ $_ := set $annotations "queen-queues-claim" "required" }}{{ end -}}
 apiVersion: apps/v1
 kind: {{ $kind }}
 metadata:

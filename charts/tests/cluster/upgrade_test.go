@@ -77,7 +77,9 @@ func testStoppedUpgrades(t *testing.T, c *cluster) {
 	stopped("QUEEN_ENCRYPTION_KEY", reset, "auth.enabled=true", url)
 
 	r.kube(t, "create", "secret", "generic", "stopped-key", "--from-literal=encryption-key="+strings.Repeat("1a", 32))
-	r.runHelm(t, r.upgradeArgs(reset, "auth.enabled=true", url, "encryption.existingSecret=stopped-key")...)
+	steps := []string{"auth.enabled=true", url, "encryption.existingSecret=stopped-key", "auth.claims.queues=queues"}
+	stopped("add queues-claim", reset, steps...)
+	r.runHelm(t, r.upgradeArgs(reset, append(steps, "preflight.confirm={queues-claim}")...)...)
 	r.requireHealthy(t)
 	r.requireVersion(t, c.tag)
 	r.token = r.tokenFromNotes(t)

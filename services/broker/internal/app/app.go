@@ -18,7 +18,6 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/opsserver"
 	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/schema"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
@@ -298,17 +297,6 @@ func (a *App) Migrate(ctx context.Context) error {
 	}
 	if err == nil { // an earlier run may have applied the schema without a standby
 		err = a.db.Do(ctx, "confirm the schema", pgdb.AwaitStandby)
-	}
-	return errors.Join(err, a.close(ctx))
-}
-
-// Preflight checks that this release can take the database over, and closes the App. It changes nothing.
-func (a *App) Preflight(ctx context.Context) error {
-	err := a.db.Connect(ctx)
-	if err == nil {
-		if err = schema.Check(ctx, a.db.DB); errors.Is(err, schema.ErrNotReady) {
-			err = a.checkKey(ctx, false) // the upgrade applies the schema
-		}
 	}
 	return errors.Join(err, a.close(ctx))
 }

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -89,6 +90,8 @@ type Server struct {
 	// applies the schema grants them their privileges.
 	RuntimeRole string        `envconfig:"QUEEN_RUNTIME_ROLE"`
 	BootDBWait  time.Duration `envconfig:"QUEEN_BOOT_DB_WAIT_MS" default:"60000" between:"0,86_400_000"`
+	// PreflightConfirm lists the upgrade steps that the operator has taken or does not need.
+	PreflightConfirm string `envconfig:"QUEEN_PREFLIGHT_CONFIRM"`
 	// ShutdownDelay is how long a stopping broker keeps serving while it reports unready, so that
 	// load balancers can notice. None takes as long as the upper bound.
 	ShutdownDelay time.Duration `envconfig:"QUEEN_SHUTDOWN_DELAY_MS" default:"0" between:"0,300_000"`
@@ -208,14 +211,25 @@ func (c *Config) slots() int {
 }
 
 // RuntimeRoles are the names in RuntimeRole.
-func (s Server) RuntimeRoles() []string {
-	var roles []string
-	for name := range strings.SplitSeq(s.RuntimeRole, ",") {
+func (s Server) RuntimeRoles() []string { return splitNames(s.RuntimeRole) }
+
+// The names in PreflightConfirm.
+const (
+	ConfirmQueuesClaim = "queues-claim"
+	ConfirmAudience    = "audience"
+	ConfirmSend        = "send"
+)
+
+// Confirmed returns the names in PreflightConfirm.
+func (s Server) Confirmed() []string { return splitNames(s.PreflightConfirm) }
+
+func splitNames(list string) (names []string) {
+	for name := range strings.SplitSeq(list, ",") {
 		if name = strings.TrimSpace(name); name != "" {
-			roles = append(roles, name)
+			names = append(names, name)
 		}
 	}
-	return roles
+	return names
 }
 
 // Addr is the address of the client listener.
@@ -229,6 +243,12 @@ func (s Server) Validate() error {
 			Name: "QUEEN_MAX_INFLIGHT_BYTES", Value: strconv.FormatInt(s.MaxInflightBytes, 10),
 			Allowed: fmt.Sprintf("at least QUEEN_MAX_BODY_BYTES (%d), so that the largest body fits,", s.MaxBodyBytes),
 		})
+	}
+	steps := []string{ConfirmQueuesClaim, ConfirmAudience, ConfirmSend}
+	for _, name := range s.Confirmed() {
+		if !slices.Contains(steps, name) {
+			problems = append(problems, &env.ValueError{Name: "QUEEN_PREFLIGHT_CONFIRM", Value: name, Allowed: "a list of " + strings.Join(steps, ", ")})
+		}
 	}
 	return errors.Join(append(problems, env.CheckBindAddr(s.BindAddr))...)
 }

@@ -76,6 +76,7 @@ docs/reference/variables.md:
         QUEEN_QUEUE_DEFAULTS: "A JSON object of options: the [defaults of new queues](options.md#defaults-for-new-queues), which a tenant's own overlay. Without it the stored ones stay."
         QUEEN_DASHBOARD: "Serve the [dashboard](../monitoring.md#the-dashboard) at `/` of the API's port."
         QUEEN_APPLY_SCHEMA: Install or upgrade the schema at startup.
+        QUEEN_PREFLIGHT_CONFIRM: "Comma-separated [upgrade steps](../upgrades.md#from-040) that `preflight` takes as done."
         QUEEN_RUNTIME_ROLE: "Comma-separated roles that are granted runtime access when the schema is applied. See [Two roles](../configuration.md#two-roles)."
         QUEEN_SHUTDOWN_DELAY_MS: How long the broker keeps serving after SIGTERM, at most 300000. Meanwhile it reports unready and closes each connection after its response.
         DEFAULT_SUBSCRIPTION_MODE: "Where a new consumer group starts: `all` or `new`."

@@ -2,7 +2,6 @@ package compat_test
 
 import (
 	"net/http"
-	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -55,7 +54,7 @@ func TestAnUpgradeWithAKeyKeepsEncrypting(t *testing.T) {
 	t.Parallel()
 	released, db := lastWithoutKeyCheck(t), harness.NewDatabaseFor(t, true)
 	released.Migrate(t, db, false)
-	old := released.StartBroker(t, db, "QUEEN_ENCRYPTION_KEY="+strings.Repeat("7e", 32))
+	old := released.StartBroker(t, db, upgradeKey)
 	keyless := released.StartBroker(t, db)
 	old.Configure(t, "patients", encryptingOptions)
 	old.PushQueued(t, harness.Item{Queue: "patients", Payload: 1})
@@ -68,8 +67,7 @@ func TestAnUpgradeWithAKeyKeepsEncrypting(t *testing.T) {
 	}
 
 	t.Log("the step for a role that sends to such a queue")
-	db.Exec(t, `ALTER TABLE queen.application_roles ADD COLUMN IF NOT EXISTS allow_plaintext BOOLEAN NOT NULL DEFAULT FALSE`)
-	db.Exec(t, `UPDATE queen.application_roles SET allow_plaintext = TRUE WHERE role_name = $1`, db.Name+"_application")
+	takeSendStep(t, db, db.Name+"_application")
 	released.Migrate(t, db, false)
 	send()
 	current.Migrate(t, db, false) // without the key

@@ -136,8 +136,7 @@ func (c Config) checkStandard(standard jwt.Claims, now time.Time) error {
 	expected := jwt.Expected{Issuer: c.Issuer, Time: now}
 	if c.Audience != "" {
 		expected.AnyAudience = jwt.Audience{c.Audience}
-	} else if len(standard.Audience) > 0 && c.ClientID == "" && strings.TrimSpace(c.PublicKey) != "" {
-		// The key may be that of a provider, which also signs for other applications.
+	} else if len(standard.Audience) > 0 && c.RejectsAudiences() {
 		return unauthenticated("Invalid token audience", "the token names an audience, and the broker has no JWT_AUDIENCE")
 	}
 	switch err := standard.ValidateWithLeeway(expected, c.skew()); {

@@ -123,6 +123,12 @@ func (c Config) hasKey() bool {
 	return c.Secret != "" || strings.TrimSpace(c.PublicKey) != "" || c.JWKSURL != ""
 }
 
+// RejectsAudiences reports whether no token may name an audience. A public key may be that of a provider, which also signs
+// for other applications.
+func (c Config) RejectsAudiences() bool {
+	return strings.TrimSpace(c.PublicKey) != "" && c.Audience == "" && c.ClientID == ""
+}
+
 // Tenancy reports whether requests can belong to other tenants than the default one.
 func (c Config) Tenancy() bool { return c.TenantHeader || c.TenantClaim != "" }
 
