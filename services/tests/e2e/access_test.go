@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	neturl "net/url"
 	"regexp"
 	"strings"
 	"testing"
@@ -86,17 +83,27 @@ func TestAListedOriginReadsTheResponses(t *testing.T) {
 	}
 }
 
+// A proxy on the broker's machine may omit the header and add no sign of itself, as nginx does with an empty value.
+func TestALoopbackRequestNeedsTheTenantHeader(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t, harness.TenancyByHeader()...)
+	c := harness.NewClient(b.URL)
+	for _, path := range []string{"/auth/me", "/api/v1/resources/queues", "/api/v1/system/maintenance", "/metrics/prometheus"} {
+		res := c.Get(t, path)
+		require.Equal(t, http.StatusBadRequest, res.Status, path)
+		require.Equal(t, "tenant_header_missing", res.Object(t)["code"], path)
+		require.Contains(t, res.Object(t)["detail"], harness.DefaultTenant, path)
+		require.Equal(t, http.StatusOK, c.WithTenantHeader(harness.DefaultTenant).Get(t, path).Status, path)
+	}
+	for _, path := range []string{"/health", "/"} {
+		require.Equal(t, http.StatusOK, c.Get(t, path).Status, path)
+	}
+}
+
 func TestCheckNamesTheDefaultTenantWhereTheHeaderIsNeeded(t *testing.T) {
 	t.Parallel()
 	b := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1, Env: harness.TenancyByHeader()})
-	target, err := neturl.Parse(b.URL)
-	require.NoError(t, err)
-	proxy := httptest.NewServer(httputil.NewSingleHostReverseProxy(target))
-	defer proxy.Close()
-	status, body := getAs(t, proxy.URL+"/api/v1/system/maintenance", "")
-	require.Equal(t, http.StatusBadRequest, status)
-	require.Contains(t, body, "missing x-queen-tenant header")
-	out, err := b.Run(t, nil, "check", proxy.URL)
+	out, err := b.Run(t, nil, "check", b.URL)
 	require.NoError(t, err, out)
 }
 

@@ -274,7 +274,7 @@ func TestTenantOfARequest(t *testing.T) {
 	byHeaderWithTokens, issuer := jwtConfig(), jwtConfig()
 	byHeaderWithTokens.TenantHeader, issuer.TenantClaim = true, "tenant"
 	ofTenant := bearer(t, issuer, auth.Grant{Roles: entry.Admin, Tenant: one})
-	const queues, proxied = "/api/v1/resources/queues", "X-Forwarded-For: 192.0.2.1\r\n"
+	const queues = "/api/v1/resources/queues"
 	type request struct {
 		path, headers string
 		status        int
@@ -282,19 +282,20 @@ func TestTenantOfARequest(t *testing.T) {
 	}
 	for cfg, requests := range map[auth.Config][]request{
 		{}: {
-			{queues, header(def.String()), 204, def}, {queues, proxied, 204, def},
+			{queues, header(def.String()), 204, def}, {queues, "", 204, def},
 			{queues, header(one.String()), 400, def}, {queues, header("x"), 400, def}, {queues, header(""), 400, def},
 		},
 		byHeaderWithTokens: {
 			{queues, ofTenant, 204, one}, {queues, ofTenant + header(one.String()), 204, one}, {queues, ofTenant + header(two.String()), 403, def},
+			{queues, bearer(t, jwtConfig(), auth.Grant{Roles: entry.Admin}), 400, def},
 		},
 		byHeader: {
-			{queues, "", 204, def}, {queues, header(" "), 400, def}, {queues, proxied, 400, def}, {queues, proxied + header(def.String()), 204, def},
+			{queues, "", 400, def}, {queues, header(" "), 400, def}, {queues, header(def.String()), 204, def},
 			{queues, header(strings.ToUpper(one.String())), 204, one},
 			{queues, header("x"), 400, def}, {queues, header(uuid.Nil.String()), 400, def}, {queues, header(one.URN()), 400, def},
 			{queues, header(one.String()) + header(two.String()), 400, def},
 			{"/api/v1/status", header(def.String()), 204, def}, {"/api/v1/system/maintenance", header(one.String()), 403, def},
-			{"/api/v1/status", header(""), 400, def}, {"/health", header("x"), 204, def},
+			{"/api/v1/status", "", 400, def}, {"/api/v1/status", header(""), 400, def}, {"/health", "", 204, def}, {"/health", header("x"), 204, def},
 		},
 		byClaim: {
 			{queues, token(entry.ReadOnly, one), 204, one}, {queues, token(entry.ReadOnly, one) + header(one.String()), 204, one},

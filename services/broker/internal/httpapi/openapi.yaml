@@ -30,9 +30,10 @@ info:
       read-write and admin; `write-only` takes write-only, read-write and admin;
       `read-write` takes read-write and admin; `admin` takes admin.
     - With tenancy on, a request belongs to the tenant in its token or in the header `x-queen-tenant`.
-      The header is a 400 if it is not one UUID, if it names another than the default tenant without tenancy, or if
-      it is missing under `QUEEN_TENANCY_HEADER` from a request of another machine or a proxy. Only the default tenant may use the routes that cover all tenants,
-      and with `JWT_TENANT_CLAIM` only its admins.
+      The header is a 400 if it is not one UUID, or if it names another than the default tenant without tenancy.
+      Only the default tenant may use the routes that cover all tenants, and with `JWT_TENANT_CLAIM` only its admins.
+    - With `QUEEN_TENANCY_HEADER`, a request that names no tenant is a 400 with the code `tenant_header_missing`,
+      on `/auth/me` and on every route that is not `public`.
     - With authentication off, every route returns 403 to a browser's request from another site (code `cross_site_request`),
       and on loopback to a request for an unknown host name (code `host_not_allowed`).
     - Every route that reads a token returns 503 with the code `jwks_unavailable` if the token's key is

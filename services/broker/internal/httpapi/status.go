@@ -76,7 +76,7 @@ func classify(err error) failure {
 	case errors.As(err, &denied) && denied.Kind == auth.Unauthenticated:
 		return failure{status: http.StatusUnauthorized, text: denied.Text, detail: denied.Detail}
 	case denied != nil && denied.Kind == auth.Malformed:
-		return failure{status: http.StatusBadRequest, text: denied.Text, detail: denied.Detail}
+		return failure{status: http.StatusBadRequest, text: denied.Text, code: denied.Code, detail: denied.Detail}
 	case denied != nil && denied.Kind == auth.Unavailable:
 		return failure{status: http.StatusServiceUnavailable, text: denied.Text, code: "jwks_unavailable", detail: denied.Detail}
 	case errors.As(err, &foreign):

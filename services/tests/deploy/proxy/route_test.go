@@ -63,7 +63,7 @@ func TestChangingRoutesKeepsConnectionsAndSurvivesARestart(t *testing.T) {
 	c.requireStored(t, h.Client, "b", moved, tenantHeader, moved)
 	c.requireStored(t, h.Client, "a", stays, tenantHeader, stays)
 	for name := range c {
-		c.requireStored(t, h.Cell(name), name, harness.DefaultTenant)
+		c.requireStored(t, h.Cell(name), name, harness.DefaultTenant, tenantHeader, harness.DefaultTenant)
 	}
 }
 

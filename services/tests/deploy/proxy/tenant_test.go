@@ -86,7 +86,8 @@ func TestRoutesByHeader(t *testing.T) {
 	c.requireStored(t, h.Client, "a", moved, with(tenantHeader, "\u00a0"+moved+"\u2003")...)
 	c.requireStored(t, h.Client, "a", harness.DefaultTenant, with(tenantHeader, harness.DefaultTenant)...)
 	require.Equal(t, http.StatusBadRequest, push(t, h.Client, "rejected", with()...).Status, "a request without a tenant must not be the operator's")
-	c.requireStored(t, h.Cell("a"), "a", harness.DefaultTenant, with()...)
+	require.Equal(t, http.StatusBadRequest, push(t, h.Cell("a"), "rejected", with()...).Status, "nor at the address of a cell")
+	c.requireStored(t, h.Cell("a"), "a", harness.DefaultTenant, with(tenantHeader, harness.DefaultTenant)...)
 	for _, junk := range []string{"", "junk", moved + "," + stays, "urn:uuid:" + moved} {
 		require.Equal(t, http.StatusBadRequest, push(t, h.Client, "rejected", with(tenantHeader, junk)...).Status, junk)
 	}

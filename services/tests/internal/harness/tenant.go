@@ -20,8 +20,9 @@ const variableAuth = "QUEEN_TEST_AUTH"
 const DefaultTenant = "00000000-0000-0000-0000-000000000001"
 
 const (
-	suiteTenant = "7e57e57e-0000-4000-8000-000000000002"
-	tokenSecret = "the secret of the brokers under test, of 32 bytes or more"
+	suiteTenant   = "7e57e57e-0000-4000-8000-000000000002"
+	tokenSecret   = "the secret of the brokers under test, of 32 bytes or more"
+	tenancyHeader = "QUEEN_TENANCY_HEADER=true"
 )
 
 // Tenant returns the tenant of the clients of a broker that has no security settings of its own.
@@ -41,12 +42,16 @@ func TenancyByClaim() []string {
 }
 
 // TenancyByHeader returns the settings of a broker that serves the clients of Client.WithTenantHeader.
+// The broker's own client names the default tenant.
 func TenancyByHeader() []string {
-	return []string{"QUEEN_TENANCY_HEADER=true", "QUEEN_KV_TRUSTED_PROXY=true"}
+	return []string{tenancyHeader, "QUEEN_KV_TRUSTED_PROXY=true"}
 }
 
-// authenticate applies QUEEN_TEST_AUTH to the settings and the client of a broker.
+// authenticate gives the client of a broker the identity that its settings need, and applies QUEEN_TEST_AUTH to both.
 func authenticate(env []string, c *Client) ([]string, *Client) {
+	if slices.Contains(env, tenancyHeader) {
+		return env, c.WithTenantHeader(DefaultTenant)
+	}
 	if Tenant() == DefaultTenant || slices.ContainsFunc(env, func(kv string) bool {
 		return strings.HasPrefix(kv, "JWT_") || strings.HasPrefix(kv, "QUEEN_TENANCY_HEADER=")
 	}) {

@@ -235,7 +235,7 @@ type Kind int
 // The kinds of rejection.
 const (
 	Unauthenticated Kind = iota + 1 // the token is missing or not valid
-	Malformed                       // the tenant header cannot be read or applied
+	Malformed                       // the tenant header is missing, or cannot be read or applied
 	Unavailable                     // the token cannot be checked now, and may be valid
 )
 
@@ -243,13 +243,18 @@ const (
 type Error struct {
 	Kind   Kind
 	Text   string
+	Code   string // may be empty
 	Detail string // may be empty
 }
 
 func (e *Error) Error() string { return e.Text }
 
-func unauthenticated(text, detail string) error { return &Error{Unauthenticated, text, detail} }
+func unauthenticated(text, detail string) error {
+	return &Error{Kind: Unauthenticated, Text: text, Detail: detail}
+}
 
-func unavailable(detail string) error { return &Error{Unavailable, "Signing keys unavailable", detail} }
+func unavailable(detail string) error {
+	return &Error{Kind: Unavailable, Text: "Signing keys unavailable", Detail: detail}
+}
 
 func forbid(detail string) error { return &entry.ForbiddenError{Detail: detail} }

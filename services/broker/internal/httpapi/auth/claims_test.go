@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -105,15 +104,6 @@ func TestATenantThatTheBrokerWouldIgnoreIsRejected(t *testing.T) {
 		require.EqualError(t, err, entry.ForbiddenText, tenant)
 	}
 	_, err := present(t, a, signed(`{"tenant":"00000000-0000-0000-0000-000000000001"}`))
-	require.NoError(t, err)
-}
-
-func TestARequestFromAnotherMachineNeedsTheTenantHeader(t *testing.T) {
-	t.Parallel()
-	a := build(t, Config{TenantHeader: true, TrustedProxy: true})
-	_, err := a.WithTenant(a.Anonymous(), &http.Request{RemoteAddr: "192.0.2.1:4711"})
-	require.EqualError(t, err, "missing x-queen-tenant header")
-	_, err = a.WithTenant(a.Anonymous(), &http.Request{RemoteAddr: "[::1]:4711"})
 	require.NoError(t, err)
 }
 

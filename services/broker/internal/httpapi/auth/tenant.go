@@ -3,14 +3,11 @@ package auth
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/google/uuid"
 
-	env "github.com/queenmq/queen/pkg/config"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 )
@@ -56,24 +53,19 @@ func (c Config) tenantOf(all claims) (uuid.UUID, error) {
 	return uuid.NewSHA1(store.DefaultTenant(), []byte(text)), nil
 }
 
-// proxyHeaders show that a proxy has forwarded a request.
-var proxyHeaders = []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip", "Via"}
-
-// isLocal reports whether a request comes from the broker's own machine, as through a forwarded port, and shows no proxy.
-func isLocal(r *http.Request) bool {
-	host, _, _ := net.SplitHostPort(r.RemoteAddr)
-	return env.IsLoopback(host) && !slices.ContainsFunc(proxyHeaders, func(name string) bool { return r.Header[name] != nil })
-}
-
 // WithTenant applies the tenant header of a request to its caller. Unless the header selects the tenant, it may only
 // repeat the caller's own.
 func (a *Authenticator) WithTenant(caller *entry.Caller, r *http.Request) (*entry.Caller, error) {
 	values := r.Header[HeaderTenant]
 	selects := a.cfg.TenantHeader && a.cfg.TenantClaim == "" && !caller.TenantInToken
 	if len(values) == 0 {
-		// A proxy that fails to set the header must not make its clients operators.
-		if selects && !isLocal(r) {
-			return nil, &Error{Kind: Malformed, Text: "missing x-queen-tenant header", Detail: "with QUEEN_TENANCY_HEADER, every request from another machine or through a proxy needs it; " + defaultTenantHint}
+		// A proxy that fails to set the header must not make its clients operators. Loopback is no exception,
+		// because nothing tells a proxy on this machine from an operator's tool.
+		if selects {
+			return nil, &Error{
+				Kind: Malformed, Text: "missing x-queen-tenant header", Code: "tenant_header_missing",
+				Detail: "with QUEEN_TENANCY_HEADER, every request needs it; " + defaultTenantHint,
+			}
 		}
 		return caller, nil
 	}
