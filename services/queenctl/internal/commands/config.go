@@ -16,7 +16,7 @@ func newConfig(a *app) *cobra.Command {
 		Short: "Manage the contexts in the configuration file",
 		Long: `Manage the contexts in the configuration file, which is ~/.queen/config.yaml by default.
 
-A context holds the server, the token and the certificates of one installation.
+A context holds the server, the token, the tenant and the certificates of one installation.
 Each setting comes from its flag, else from its variable, else from the context.
 With another server than its own, the context is not used.`,
 		Example: `  queenctl config set-context prod --server https://queen.example.com --token-ref env
@@ -68,6 +68,7 @@ func newGetContexts(a *app) *cobra.Command {
 			output.Column{Header: "CURRENT", Path: "current"},
 			output.Column{Header: "SERVER", Path: "server"},
 			output.Column{Header: "TOKEN", Path: "token-ref"},
+			output.Column{Header: "TENANT", Path: "tenant", Wide: true},
 			output.Column{Header: "INSECURE", Path: "insecure", Wide: true},
 			output.Column{Header: "CA", Path: "ca-cert", Wide: true},
 			output.Column{Header: "CERTIFICATE", Path: "client-cert", Wide: true},
@@ -108,9 +109,9 @@ func newSetContext(a *app) *cobra.Command {
 		Short: "Create a context, or change the given settings of one",
 		Long: `Create a context, or change the given settings of one. The first context becomes the current one.
 
-It stores --server, --token, --insecure, --ca-cert, --client-cert, --client-key and --server-name.
-An empty value removes a token or a certificate. A token goes to the keychain of the operating
-system or, if there is none, into the configuration file, which only you can read.`,
+It stores --server, --token, --tenant, --insecure, --ca-cert, --client-cert, --client-key and
+--server-name. An empty value removes a token, a tenant or a certificate. A token goes to the keychain
+of the operating system or, if there is none, into the configuration file, which only you can read.`,
 		Example: `  queenctl config set-context prod --server https://queen.example.com --token "$TOKEN"
   queenctl config set-context ci --server https://a:6632,https://b:6632 --ca-cert ca.crt --token-ref file:///run/token`,
 		Args:              cobra.ExactArgs(1),
@@ -132,7 +133,7 @@ system or, if there is none, into the configuration file, which only you can rea
 			return usagef("the token of context %q is for %s; give one for the new server with --token or --token-ref, or remove it with --token ''", c.Name, stored.Server)
 		}
 		for name, setting := range map[string]*string{
-			"token": &c.TokenRef, "token-ref": &c.TokenRef, "server-name": &c.ServerName,
+			"token": &c.TokenRef, "token-ref": &c.TokenRef, "tenant": &c.Tenant, "server-name": &c.ServerName,
 			"ca-cert": &c.CACert, "client-cert": &c.ClientCert, "client-key": &c.ClientKey,
 		} {
 			if changed(name) && cmd.Flags().Lookup(name).Value.String() == "" {

@@ -26,6 +26,7 @@ func (c *connectionFlags) add(f *pflag.FlagSet) {
 	c.set = f
 	f.StringVar(&c.given.Server, "server", "", "`URL` of the broker, or several separated by commas (QUEEN_SERVER)")
 	f.StringVar(&c.token, "token", "", "bearer token (QUEEN_TOKEN)")
+	f.StringVar(&c.given.Tenant, "tenant", "", "`UUID` of the tenant, for a broker that takes it from a header (QUEEN_TENANT)")
 	f.StringVar(&c.context, "context", "", "`name` of the context to use instead of the current one (QUEEN_CONTEXT)")
 	f.StringVar(&c.config, "config", "", "configuration `file` instead of ~/.queen/config.yaml (QUEEN_CONFIG)")
 	f.BoolVar(&c.given.Insecure, "insecure", false, "do not verify the broker's certificate")
@@ -56,6 +57,20 @@ func (c *connectionFlags) rejectEmpty(names ...string) error {
 	return nil
 }
 
+// rejectEmptyTenant also covers the variable, because the context's tenant, which may be the operators', would
+// take its place.
+func (c *connectionFlags) rejectEmptyTenant() error {
+	name, value, given := "--tenant", c.given.Tenant, c.set.Changed("tenant")
+	if !given {
+		name = "QUEEN_TENANT"
+		value, given = os.LookupEnv(name)
+	}
+	if given && value == "" {
+		return usagef("%s is empty; %s", name, config.AllowedTenants)
+	}
+	return nil
+}
+
 func (a *app) loadConfig() (*config.File, error) {
 	file, err := config.Load(cmp.Or(a.flags.connection.config, os.Getenv("QUEEN_CONFIG")))
 	return file, withExit(exitUsage, err)
@@ -80,7 +95,7 @@ func (a *app) settings(stored config.Context) config.Context {
 	usable := config.Context{Name: stored.Name, Server: stored.Server}
 	if stored.Server == "" {
 		usable = stored
-		usable.TokenRef, usable.Insecure = "", false
+		usable.TokenRef, usable.Tenant, usable.Insecure = "", "", false
 	}
 	inEffect = flags.override(usable.With(variables))
 	if stored.TokenRef != "" && inEffect.TokenRef == "" {
@@ -110,6 +125,9 @@ func (a *app) clientConfig() (client.Config, error) {
 }
 
 func (a *app) clientConfigOf(settings config.Context) (client.Config, error) {
+	if err := a.flags.connection.rejectEmptyTenant(); err != nil {
+		return client.Config{}, err
+	}
 	c, err := settings.ClientConfig()
 	if errors.Is(err, client.ErrToken) {
 		return c, err

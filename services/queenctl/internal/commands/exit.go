@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/doctor"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
 )
 
@@ -97,6 +98,9 @@ func isUnknownRoute(err error) bool {
 func (a *app) errorAdvice(err error) string {
 	if errors.Is(err, client.ErrUnauthenticated) {
 		return "; give a valid token with --token, QUEEN_TOKEN or 'queenctl login'"
+	}
+	if doctor.LacksTenant(err) {
+		return "; name a tenant with --tenant, QUEEN_TENANT or 'queenctl config set-context'"
 	}
 	if errors.Is(err, client.ErrTenantSuspended) {
 		return "; an operator sees the cause with 'queenctl tenant list'"

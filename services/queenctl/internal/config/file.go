@@ -30,6 +30,7 @@ type Context struct {
 	// Server holds one URL, or several separated by commas.
 	Server     string `yaml:"server,omitempty" json:"server,omitempty"`
 	TokenRef   string `yaml:"token-ref,omitempty" json:"token-ref,omitempty"`
+	Tenant     string `yaml:"tenant,omitempty" json:"tenant,omitempty"`
 	Insecure   bool   `yaml:"insecure,omitempty" json:"insecure,omitempty"`
 	CACert     string `yaml:"ca-cert,omitempty" json:"ca-cert,omitempty"`
 	ClientCert string `yaml:"client-cert,omitempty" json:"client-cert,omitempty"`
@@ -63,7 +64,7 @@ func (f *File) decode(text []byte) error {
 	err := decoder.Decode(f)
 	if wrong, ok := errors.AsType[*yaml.TypeError](err); ok {
 		return fmt.Errorf("%s; the keys are current-context and contexts, and a context has name, server, token-ref, "+
-			"insecure, ca-cert, client-cert, client-key and server-name", strings.Join(wrong.Errors, "; "))
+			"tenant, insecure, ca-cert, client-cert, client-key and server-name", strings.Join(wrong.Errors, "; "))
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err

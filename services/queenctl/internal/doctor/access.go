@@ -70,6 +70,13 @@ func connectionAdvice(err error) string {
 	return "Check that the URL leads to a broker's API, on port 6632 by default, and that a proxy in between reaches it."
 }
 
+// LacksTenant reports whether a broker has rejected a request because it names no tenant. The broker's text has
+// the default tenant's id.
+func LacksTenant(err error) bool {
+	response, ok := errors.AsType[*client.Error](err)
+	return ok && response.Code == "tenant_header_missing"
+}
+
 func (e *exam) token(ctx context.Context) {
 	const newToken = "Get a token from your issuer or from `queen-broker token --role admin` where a broker runs (Helm's notes have that command), and pass it to `queenctl login`, --token or QUEEN_TOKEN."
 	var me struct {
@@ -79,6 +86,10 @@ func (e *exam) token(ctx context.Context) {
 	}
 	err := e.client.Do(ctx, client.Request{Path: "/auth/me"}, &me)
 	switch {
+	case LacksTenant(err):
+		e.check = CheckConfiguration
+		e.add(Error, "Name one with --tenant, QUEEN_TENANT or `queenctl config set-context`. Operators use the default tenant, "+client.DefaultTenant+".",
+			"The broker needs a tenant in every request.")
 	case errors.Is(err, client.ErrUnauthenticated), errors.Is(err, client.ErrForbidden), errors.Is(err, client.ErrToken), errors.Is(err, client.ErrInvalid):
 		e.add(Error, newToken, "The token is missing or not accepted: %v", err)
 	case errors.Is(err, client.ErrNotFound), err == nil && me.Roles == nil:

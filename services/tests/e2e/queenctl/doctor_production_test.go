@@ -55,3 +55,11 @@ func TestChecklistPassesOnlyWhenAllOfItHasRun(t *testing.T) {
 	inst.Each[1].Terminate(t)
 	c.awaitFindings(t, 1, "--production", "sees no other broker")
 }
+
+func TestChecklistNeedsATenantWhereAHeaderSelectsIt(t *testing.T) {
+	t.Parallel()
+	c := ownBroker(t, harness.TenancyByHeader()...).with("QUEEN_TOKEN=")
+	harness.StartMaintainer(t, c.broker.DB)
+	c.awaitFindings(t, 1, "--production", "configuration: The broker needs a tenant", "--tenant", harness.DefaultTenant)
+	c.awaitFindings(t, 1, "--production --tenant "+harness.DefaultTenant, "No sweeper", "QUEEN_SHUTDOWN_DELAY_MS")
+}

@@ -70,7 +70,7 @@ func newCtl(t *testing.T, b *harness.Broker, tenant string) *ctl {
 	return c
 }
 
-// with returns a copy with more variables, as NAME=value. An empty value counts as unset.
+// with returns a copy with more variables, as NAME=value. An empty value counts as unset, except for QUEEN_TENANT.
 func (c *ctl) with(env ...string) *ctl {
 	changed := *c
 	changed.env = slices.Concat(c.env, env)

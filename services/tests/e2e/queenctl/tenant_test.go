@@ -66,3 +66,45 @@ func TestOperatorOfANewCell(t *testing.T) {
 	c.ok(t, "tenant", "resume", harness.DefaultTenant, "--force")
 	c.ok(t, "status", "left-behind")
 }
+
+func TestATenantIsNamedByAFlagAVariableOrAContext(t *testing.T) {
+	t.Parallel()
+	c, one, two := ownBroker(t, harness.TenancyByHeader()...).with("QUEEN_TOKEN="), uuid.NewString(), uuid.NewString()
+	for _, tenant := range []string{one, two} {
+		c.broker.WithTenantHeader(tenant).PushTogether(t, "of-"+tenant, "p", 1)
+	}
+	sees := func(c *ctl, tenant string, args ...string) {
+		t.Helper()
+		require.Contains(t, c.run(t, "", append([]string{"queue", "list"}, args...)...).exits(t, 0).stdout, "of-"+tenant)
+	}
+	lacksTenant := func(args ...string) {
+		t.Helper()
+		c.run(t, "", append([]string{"queue", "list"}, args...)...).exits(t, 1, "--tenant", harness.DefaultTenant)
+	}
+	lacksTenant()
+	sees(c, one, "--tenant", strings.ToUpper(one))
+	c.ok(t, "tenant", "list", "--tenant", harness.DefaultTenant)
+	c.run(t, "", "tenant", "list", "--tenant", one).exits(t, 3)
+
+	c.ok(t, "config", "set-context", "prod", "--server", c.URL, "--tenant", one)
+	sees(c, one)
+	sees(c.with("QUEEN_TENANT="+two), two)
+	sees(c.with("QUEEN_TENANT="+two), one, "--tenant", one)
+	lacksTenant("--server", strings.Replace(c.URL, "127.0.0.1", "localhost", 1))
+	c.ok(t, "config", "set-context", "prod", "--tenant", "")
+	lacksTenant()
+	c.ok(t, "login", "--token", "unchecked", "--no-keychain", "--tenant", two)
+	sees(c, two)
+}
+
+func TestAnEmptyOrMalformedTenantIsRejected(t *testing.T) {
+	t.Parallel()
+	c := shared(t)
+	const allowed = "give a UUID, such as the default tenant's, " + harness.DefaultTenant
+	for _, tenant := range []string{"", "acme", uuid.Nil.String(), "urn:uuid:" + harness.DefaultTenant} {
+		c.run(t, "", "status", "--tenant", tenant).exits(t, 1, allowed)
+		c.run(t, c.token, "login", "--no-keychain", "--tenant", tenant).exits(t, 1, allowed)
+		c.with("QUEEN_TENANT="+tenant).run(t, "", "status").exits(t, 1, allowed)
+	}
+	c.run(t, "", "config", "set-context", "prod", "--tenant", "acme").exits(t, 1, allowed)
+}
