@@ -1,6 +1,8 @@
+import { randomUUID } from "node:crypto";
 import type { Page } from "@playwright/test";
 import { api, expect, expectAccessible, stack, test, token, unique } from "./support";
 import { signIn } from "./support/page";
+import { startBroker } from "./support/stack";
 
 const signInTitle = (page: Page) => page.getByRole("heading", { name: "Sign in to Queen" });
 const navigation = (page: Page) => page.getByRole("navigation", { name: "Views" });
@@ -118,4 +120,43 @@ test("a token that cannot be checked yet is kept and tried again", async ({ page
   await expect(page.getByRole("button", { name: "Sign out" })).toBeVisible();
   await context.unroute("**/auth/me");
   await expect(navigation(page)).toBeVisible();
+});
+
+test("a broker that takes the tenant from a header gets the one that the user confirms", async ({ page, allowErrors }) => {
+  allowErrors(/status of 400/);
+  const [defaultTenant, other] = ["00000000-0000-0000-0000-000000000001", randomUUID()];
+  const named = new Set<string | undefined>();
+  page.on("request", (request) => request.resourceType() === "fetch" && named.add(request.headers()["x-queen-tenant"]));
+  const field = page.getByLabel("Tenant id");
+  const enter = async (id: string) => {
+    await field.fill(id);
+    await page.getByRole("button", { name: "Sign in" }).click();
+  };
+  const broker = await startBroker(stack().database, { QUEEN_TENANCY_HEADER: "true", QUEEN_KV_TRUSTED_PROXY: "true" });
+  try {
+    await page.goto(`${broker.url}/#/queues`);
+    await expect(field).toHaveValue(defaultTenant);
+    await expectAccessible(page);
+    await enter("acme");
+    await expect(page.getByText("This is not a UUID")).toBeVisible();
+    expect([...named]).toEqual([undefined]);
+    await enter("00000000-0000-0000-0000-000000000000");
+    await expect(page.getByText("invalid x-queen-tenant header")).toBeVisible();
+
+    named.clear();
+    await enter(other);
+    await expect(page.getByRole("banner")).toContainText(`Tenant ${other}`);
+    await page.reload();
+    await expect(page.getByRole("main")).toContainText(`curl -H 'x-queen-tenant: ${other}'`);
+    expect([...named]).toEqual([other]);
+
+    await page.getByRole("button", { name: "Sign out" }).click();
+    await page.reload();
+    await page.getByRole("button", { name: "Sign in" }).click();
+    await expect(page.getByRole("banner")).toContainText("Default tenant");
+    await expect(navigation(page).getByRole("link", { name: "Tenants" })).toBeVisible();
+  } finally {
+    await page.goto("about:blank"); // a refresh would fail once the broker has stopped
+    await broker.stop();
+  }
 });

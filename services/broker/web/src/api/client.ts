@@ -35,6 +35,11 @@ export class ApiError extends Error {
   ) {
     super(message);
   }
+
+  /** The machine-readable code of the response, if it has one. */
+  get code(): unknown {
+    return errorBody(this.body).code;
+  }
 }
 
 /** The rejection of a call because the caller's tenant is suspended. */
@@ -97,8 +102,10 @@ function errorText(response: Response, text: string): string {
 
 async function send(method: Method, template: string, options: Options<unknown> = {}): Promise<unknown> {
   const url = address(template, options.path, options.query);
-  const bearer = token.get();
+  const sent = tokenState.value;
+  const { value: bearer, tenant } = sent;
   const headers = new Headers(bearer ? { Authorization: `Bearer ${bearer}` } : {});
+  if (tenant !== null) headers.set("x-queen-tenant", tenant);
   if (options.body !== undefined) headers.set("Content-Type", "application/json");
   let response: Response, text: string;
   try {
@@ -117,7 +124,7 @@ async function send(method: Method, template: string, options: Options<unknown> 
   }
   if (response.status === 401 && bearer !== null && bearer === token.get()) token.clear(errorText(response, text));
   if (response.status === 503 && errorBody(text).code === "tenant_suspended") {
-    if (bearer === token.get()) tenantSuspended.set(true);
+    if (sent === tokenState.value) tenantSuspended.set(true);
     throw new SuspendedError(response.status, errorText(response, text), text);
   }
   if (!response.ok) throw new ApiError(response.status, errorText(response, text), text);

@@ -1,7 +1,7 @@
 import { useEffect, useErrorBoundary } from "preact/hooks";
 import { api, ApiError, tenantSuspended } from "../api/client";
 import { keepsDigits } from "../api/json";
-import { token, tokenState } from "../api/token";
+import { namedTenant, signedIn, token, tokenState } from "../api/token";
 import { ActionDialog } from "../ui/Action";
 import { Loaded } from "../ui/Loaded";
 import { Notice, Page } from "../ui/Page";
@@ -12,7 +12,7 @@ import { Navigation } from "./Navigation";
 import { useQuery } from "./query";
 import { useRoute } from "./router";
 import { allows, IdentityContext, type Identity } from "./session";
-import { SignIn } from "./SignIn";
+import { SignIn, SignInAsTenant } from "./SignIn";
 import { useStore } from "./store";
 import { Suspended } from "./Suspended";
 import { views } from "./views";
@@ -20,9 +20,9 @@ import { views } from "./views";
 const retryMs = 2000;
 
 export function App() {
-  const { value, rejection } = useStore(tokenState);
-  // The key drops everything that was loaded with another token.
-  return <Session key={value} rejection={rejection} />;
+  const { value, tenant, rejection } = useStore(tokenState);
+  // The key drops everything that was loaded with another token or tenant.
+  return <Session key={JSON.stringify([value, tenant])} rejection={rejection} />;
 }
 
 function Session({ rejection }: { rejection?: string }) {
@@ -35,11 +35,13 @@ function Session({ rejection }: { rejection?: string }) {
   }, [status, me.error, me.data]);
   if (status === 401) return <SignIn problem={rejection} />;
   if (status === 403) return <SignIn problem={me.error?.message} />;
+  if (me.error instanceof ApiError && me.error.code === "tenant_header_missing") return <SignInAsTenant />;
+  if (status === 400 && namedTenant.get() !== null) return <SignInAsTenant problem={me.error?.message} />;
   if (!me.data) {
     return (
       <main class="centered">
         <Loaded query={me}>{() => null}</Loaded>
-        {me.error && token.get() !== null && <button onClick={() => token.clear()}>Sign out</button>}
+        {me.error && signedIn() && <button onClick={() => token.clear()}>Sign out</button>}
       </main>
     );
   }

@@ -1,7 +1,8 @@
 import { useEffect, useRef } from "preact/hooks";
-import { token } from "../api/token";
+import { namedTenant, signedIn, token } from "../api/token";
 import icon from "../icon.svg";
 import { confirmLeaving } from "../ui/LeaveWarning";
+import { defaultTenant } from "../views/tenants/tenant";
 import { liveUpdates, reloadAll } from "./clock";
 import { go, href } from "./router";
 import type { Identity } from "./session";
@@ -35,7 +36,10 @@ export function Header({ identity }: { identity: Identity }) {
             {identity.queues && <span title={identity.queues.join("\n")}>, some queues only</span>}
           </span>
         )}
-        {token.get() !== null && (
+        {namedTenant.get() !== null && (
+          <span class="muted user">{identity.tenant === defaultTenant ? "Default tenant" : `Tenant ${identity.tenant}`}</span>
+        )}
+        {signedIn() && (
           <button class="quiet" onClick={() => confirmLeaving(() => token.clear())}>
             Sign out
           </button>

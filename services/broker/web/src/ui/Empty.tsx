@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { brokerUrl } from "../api/client";
-import { token } from "../api/token";
+import { namedTenant, token } from "../api/token";
 import { CopyButton } from "./CopyButton";
 
 /**
@@ -28,10 +28,12 @@ export function Command({ text }: { text: string }) {
 /** Builds a curl command for this broker. Names in the path must be URL-encoded; the shell sees only quoted text. */
 export function curl(path: string, body?: unknown, method?: string): string {
   const quote = (text: string) => `'${text.replaceAll("'", `'\\''`)}'`;
+  const tenant = namedTenant.get();
   return [
     "curl",
     method && `-X ${method}`,
     token.get() !== null && '-H "Authorization: Bearer $TOKEN"',
+    tenant !== null && `-H ${quote(`x-queen-tenant: ${tenant}`)}`,
     quote(brokerUrl + path),
     body !== undefined && `-d ${quote(JSON.stringify(body))}`,
   ]
