@@ -135,7 +135,7 @@ test("a broker that takes the tenant from a header gets the one that the user co
   const broker = await startBroker(stack().database, { QUEEN_TENANCY_HEADER: "true", QUEEN_KV_TRUSTED_PROXY: "true" });
   try {
     await page.goto(`${broker.url}/#/queues`);
-    await expect(field).toHaveValue(defaultTenant);
+    await expect(field).toHaveValue("");
     await expectAccessible(page);
     await enter("acme");
     await expect(page.getByText("This is not a UUID")).toBeVisible();
@@ -152,7 +152,7 @@ test("a broker that takes the tenant from a header gets the one that the user co
 
     await page.getByRole("button", { name: "Sign out" }).click();
     await page.reload();
-    await page.getByRole("button", { name: "Sign in" }).click();
+    await enter(defaultTenant);
     await expect(page.getByRole("banner")).toContainText("Default tenant");
     await expect(navigation(page).getByRole("link", { name: "Tenants" })).toBeVisible();
   } finally {

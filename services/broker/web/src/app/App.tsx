@@ -35,8 +35,8 @@ function Session({ rejection }: { rejection?: string }) {
   }, [status, me.error, me.data]);
   if (status === 401) return <SignIn problem={rejection} />;
   if (status === 403) return <SignIn problem={me.error?.message} />;
-  if (me.error instanceof ApiError && me.error.code === "tenant_header_missing") return <SignInAsTenant />;
   if (status === 400 && namedTenant.get() !== null) return <SignInAsTenant problem={me.error?.message} />;
+  if (me.error instanceof ApiError && me.error.code === "tenant_header_missing") return <SignInAsTenant />;
   if (!me.data) {
     return (
       <main class="centered">

@@ -31,7 +31,7 @@ export function SignIn({ problem }: { problem?: string }) {
 
 /** Asks for the tenant, for a broker that takes it from a header. A broker that also needs a token has asked for that first. */
 export function SignInAsTenant({ problem }: { problem?: string }) {
-  const [text, setText] = useState(namedTenant.get() ?? defaultTenant);
+  const [text, setText] = useState(namedTenant.get() ?? "");
   const [malformed, setMalformed] = useState(false);
   const submit = () => {
     const id = text.trim().toLowerCase();
@@ -40,8 +40,8 @@ export function SignInAsTenant({ problem }: { problem?: string }) {
     if (valid) namedTenant.set(id);
   };
   return (
-    <Screen error={malformed ? `This is not a UUID. The default tenant's is ${defaultTenant}.` : problem} submit={submit}>
-      <p>This broker needs a tenant in every request. Operators use the default tenant.</p>
+    <Screen error={malformed ? "This is not a UUID." : problem} submit={submit}>
+      <p>This broker needs a tenant in every request. Operators use the default tenant, {defaultTenant}.</p>
       <Field label="Tenant id" help={kept}>
         <input
           required
