@@ -98,6 +98,8 @@ func TestALoopbackRequestNeedsTheTenantHeader(t *testing.T) {
 	for _, path := range []string{"/health", "/"} {
 		require.Equal(t, http.StatusOK, c.Get(t, path).Status, path)
 	}
+	status, _ := getAs(t, b.URL+"/health", "rebound.example")
+	require.Equal(t, http.StatusForbidden, status, "a page whose name resolves to loopback can set the header itself")
 }
 
 func TestCheckNamesTheDefaultTenantWhereTheHeaderIsNeeded(t *testing.T) {

@@ -44,8 +44,7 @@ func (c *Config) APIGuard() *crosssite.Guard {
 	if c.Security.Enabled {
 		return nil
 	}
-	// A proxy that sets the tenant passes its own host on.
-	return crosssite.New(c.Server.Sites, env.IsLoopback(c.Server.BindAddr) && !c.Security.TenantHeader)
+	return crosssite.New(c.Server.Sites, env.IsLoopback(c.Server.BindAddr))
 }
 
 // SQSGuard is like APIGuard for the SQS port. It also serves the host of the queue URLs.
