@@ -238,7 +238,7 @@ type QueueDeleted struct {
 	Original
 	Existed bool `json:"existed"`
 	// PollingGroups have popped from the queue in the last 15 seconds. Their next pop creates it again,
-	// with the default options.
+	// with the default options and any encryption that it had.
 	PollingGroups []string `json:"pollingGroups"`
 }
 

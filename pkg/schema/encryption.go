@@ -73,14 +73,19 @@ func findEncrypting(ctx context.Context, conn *pgx.Conn) (what string, keyed boo
 	return what, keyed, err
 }
 
-// PlaintextSenders reads a database of generation 8. It names the roles that may call queen.send for
-// a queue that encrypts and have no allow_plaintext, and returns the statements that give it to them.
+// Senders are roles that may call queen.send for a queue that encrypts, and have no allow_plaintext.
+type Senders struct {
+	Roles []string // quoted
+	Allow string   // the statements that give it to them
+}
+
+// PlaintextSenders reads a database of generation 8. It returns the roles that have a grant, and apart from them the owner.
 //
-// The owner needs no grant, so it is named if the table statistics show calls while there are no grants at all. Every staged
-// message that no delayed message or schedule accounts for comes from queen.send.
-func PlaintextSenders(ctx context.Context, db *pgdb.DB) (roles []string, allow string, err error) {
+// The owner needs no grant, so it counts if the table statistics show calls by anyone: every staged message that no
+// delayed message or schedule accounts for comes from queen.send.
+func PlaintextSenders(ctx context.Context, db *pgdb.DB) (found []Senders, err error) {
 	err = db.Do(ctx, "look for roles that send to queues that encrypt", func(ctx context.Context, conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, `
+		rows, _ := conn.Query(ctx, `
 			WITH encrypting (tenant_id, queue) AS ( -- NULL stands for any
 				SELECT q.tenant_id, q.name FROM queen.queues AS q WHERE q.encryption_enabled
 				UNION ALL
@@ -92,11 +97,12 @@ func PlaintextSenders(ctx context.Context, db *pgdb.DB) (roles []string, allow s
 				WHERE a.tenant_id <> queen.deleted_tenant_v1() AND to_jsonb(a) -> 'allow_plaintext' IS DISTINCT FROM 'true'
 				UNION ALL
 				SELECT pg_get_userbyid(c.relowner), '00000000-0000-0000-0000-000000000001', NULL, FALSE FROM pg_class AS c
-				WHERE c.oid = 'queen.log_staged'::regclass AND NOT EXISTS (SELECT FROM queen.application_roles)
+				WHERE c.oid = 'queen.log_staged'::regclass
+				  AND NOT EXISTS (SELECT FROM queen.application_roles AS a WHERE a.role_name = pg_get_userbyid(c.relowner))
 				  AND pg_stat_get_tuples_inserted(c.oid) > pg_stat_get_tuples_deleted('queen.log_staged_delayed'::regclass)
 				      + pg_stat_get_tuples_updated('queen.log_schedules'::regclass)
 			)
-			SELECT array_agg('the role ' || quote_ident(s.name) ORDER BY s.name), concat(
+			SELECT array_agg(quote_ident(s.name) ORDER BY s.name), concat(
 				string_agg(format('SELECT queen.grant_application(%L); ', s.name), '') FILTER (WHERE NOT s.has_grant),
 				'ALTER TABLE queen.application_roles ADD COLUMN IF NOT EXISTS allow_plaintext BOOLEAN NOT NULL DEFAULT FALSE; ',
 				'UPDATE queen.application_roles SET allow_plaintext = TRUE WHERE role_name IN (', string_agg(quote_literal(s.name), ', ' ORDER BY s.name), ')')
@@ -104,8 +110,10 @@ func PlaintextSenders(ctx context.Context, db *pgdb.DB) (roles []string, allow s
 			WHERE EXISTS (
 				SELECT FROM encrypting AS e
 				WHERE (e.tenant_id <> s.tenant_id) IS NOT TRUE AND (e.queue IS NULL OR s.queues IS NULL OR EXISTS (
-					SELECT FROM unnest(s.queues) AS n (name) WHERE n.name = e.queue OR right(n.name, 1) = '*' AND starts_with(e.queue, left(n.name, -1)))))`).
-			Scan(&roles, &allow)
+					SELECT FROM unnest(s.queues) AS n (name) WHERE n.name = e.queue OR right(n.name, 1) = '*' AND starts_with(e.queue, left(n.name, -1)))))
+			GROUP BY s.has_grant ORDER BY s.has_grant DESC`) // rows has the error
+		found, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Senders])
+		return err
 	})
-	return roles, allow, err
+	return found, err
 }

@@ -110,7 +110,7 @@ BEGIN
     IF v_allowed IS NOT TRUE THEN
         RAISE EXCEPTION 'queue % encrypts its payloads, but queen.send would store this one in the clear, and role "%" has no grant that allows that',
             quote_literal(p_queue), v_name USING ERRCODE = 'insufficient_privilege',
-            HINT = 'Push it through a broker, or let the owner of the schema call queen.grant_application with allow_plaintext => true.';
+            HINT = 'Push it through a broker, or let the owner of the schema repeat queen.grant_application for the role, with its tenant and queues, and add allow_plaintext => true.';
     END IF;
 END
 $$;

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	env "github.com/queenmq/queen/pkg/config"
 	"github.com/queenmq/queen/pkg/schema"
 	"github.com/queenmq/queen/services/broker/internal/config"
 )
@@ -51,6 +52,11 @@ func (a *App) checkClients(ctx context.Context) error {
 		}
 	}
 	tokens := a.cfg.Security
+	if !tokens.Enabled && env.IsLoopback(a.cfg.Server.BindAddr) && a.cfg.Server.Sites.Hosts == "" {
+		ask(config.ConfirmLoopback, "without tokens, this release serves only this machine under the name localhost or an IP address, so either set "+
+			"JWT_SECRET, or JWT_ENABLED=false and QUEEN_BIND_ADDR=0.0.0.0 to stay open, or QUEEN_ALLOWED_HOSTS to the names that a local proxy sends, "+
+			"or if no client needs that,")
+	}
 	if tokens.QueuesClaim != "" {
 		ask(config.ConfirmQueuesClaim, `with JWT_QUEUES_CLAIM, this release rejects tokens without the claim %q, so give it to all of them, `+
 			`with "*" for all queues, and then`, tokens.QueuesClaim)
@@ -59,10 +65,11 @@ func (a *App) checkClients(ctx context.Context) error {
 		ask(config.ConfirmAudience, "with JWT_PUBLIC_KEY, this release rejects tokens that have the claim aud, so either set JWT_AUDIENCE to their value, "+
 			"or if none has it,")
 	}
-	roles, allow, err := schema.PlaintextSenders(ctx, a.db.DB)
-	if len(roles) > 0 {
-		ask(config.ConfirmSend, "this release rejects queen.send for a queue that encrypts, which %s may call, so either let those payloads wait "+
-			"in the clear by running `%s` as the schema's owner, or if nobody makes such calls,", strings.Join(roles, " and "), allow)
+	senders, err := schema.PlaintextSenders(ctx, a.db.DB)
+	for _, s := range senders {
+		ask(config.ConfirmSend, "the role %s may call queen.send for a queue that encrypts, which this release rejects, so either let those payloads "+
+			"wait in the clear by running `%s` as the schema's owner, or push all such messages through a broker and then",
+			strings.Join(s.Roles, " or "), s.Allow)
 	}
 	return errors.Join(append(steps, err)...)
 }

@@ -215,6 +215,7 @@ func (s Server) RuntimeRoles() []string { return splitNames(s.RuntimeRole) }
 
 // The names in PreflightConfirm.
 const (
+	ConfirmLoopback    = "loopback"
 	ConfirmQueuesClaim = "queues-claim"
 	ConfirmAudience    = "audience"
 	ConfirmSend        = "send"
@@ -244,7 +245,7 @@ func (s Server) Validate() error {
 			Allowed: fmt.Sprintf("at least QUEEN_MAX_BODY_BYTES (%d), so that the largest body fits,", s.MaxBodyBytes),
 		})
 	}
-	steps := []string{ConfirmQueuesClaim, ConfirmAudience, ConfirmSend}
+	steps := []string{ConfirmLoopback, ConfirmQueuesClaim, ConfirmAudience, ConfirmSend}
 	for _, name := range s.Confirmed() {
 		if !slices.Contains(steps, name) {
 			problems = append(problems, &env.ValueError{Name: "QUEEN_PREFLIGHT_CONFIRM", Value: name, Allowed: "a list of " + strings.Join(steps, ", ")})

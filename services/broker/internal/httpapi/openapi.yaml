@@ -6441,7 +6441,7 @@ components:
           items: {type: string}
           description: >-
             The groups that have popped from the queue by its name in the last 15 seconds, if there are any. Their next pop
-            creates the queue again, with the default options. A pop that is already waiting does not.
+            creates the queue again, with the default options and any encryption that it had. A pop that is already waiting does not.
 
     QueueDepth:
       type: object

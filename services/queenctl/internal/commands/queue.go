@@ -234,7 +234,7 @@ func newQueueDelete(a *app) *cobra.Command {
 
 func (a *app) warnStillPolling(groups []string) {
 	for _, group := range groups {
-		a.out.Warnf("warning: group %q is still polling; stop its consumers, or their next pop creates the queue again with default options", group)
+		a.out.Warnf("warning: group %q is still polling; stop its consumers, or their next pop creates the queue again", group)
 	}
 }
 

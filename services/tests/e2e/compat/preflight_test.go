@@ -15,9 +15,12 @@ import (
 
 var upgradeKey = "QUEEN_ENCRYPTION_KEY=" + strings.Repeat("7e", 32)
 
-// preflight returns the message of a check that fails, or "".
+// preflight returns the message of a check that fails, or "". The broker has tokens unless the settings mention them.
 func preflight(t *testing.T, db *harness.Database, env ...string) string {
 	t.Helper()
+	if !strings.Contains(strings.Join(env, " "), "JWT_") {
+		env = append(env, harness.TokenSecret)
+	}
 	ended := harness.RunBroker(t, db, append(env, "LOG_LEVEL=error"), "preflight")
 	if ended.Code == 0 {
 		return ""
@@ -30,10 +33,12 @@ func preflight(t *testing.T, db *harness.Database, env ...string) string {
 func takeSendStep(t *testing.T, db *harness.Database, role string) {
 	t.Helper()
 	message := preflight(t, db, upgradeKey)
-	require.Contains(t, message, "the role "+role+" may call")
+	named := "the role " + role + " may call"
+	require.Contains(t, message, named)
 	require.Empty(t, preflight(t, db, upgradeKey, "QUEEN_PREFLIGHT_CONFIRM=send"))
-	db.Exec(t, strings.Split(message, "`")[1])
-	require.Empty(t, preflight(t, db, upgradeKey))
+	_, step, _ := strings.Cut(message, named)
+	db.Exec(t, strings.Split(step, "`")[1])
+	require.NotContains(t, preflight(t, db, upgradeKey), named)
 }
 
 func TestPreflightAsksAboutTokensThatMayBeRejected(t *testing.T) {
@@ -51,11 +56,22 @@ func TestPreflightAsksAboutTokensThatMayBeRejected(t *testing.T) {
 	require.Contains(t, both, "add queues-claim to QUEEN_PREFLIGHT_CONFIRM")
 	require.Contains(t, both, "set JWT_AUDIENCE")
 	require.Contains(t, preflight(t, db, key, claim, "QUEEN_PREFLIGHT_CONFIRM=audience"), "queues-claim")
-	require.Contains(t, preflight(t, db, key, claim, "QUEEN_PREFLIGHT_CONFIRM=all"), "a list of queues-claim, audience, send")
+	require.Contains(t, preflight(t, db, key, claim, "QUEEN_PREFLIGHT_CONFIRM=all"), "a list of loopback, queues-claim, audience, send")
 	require.Empty(t, preflight(t, db, key, claim, "QUEEN_PREFLIGHT_CONFIRM=audience, queues-claim"))
 
 	current.Migrate(t, db, false)
 	require.Empty(t, preflight(t, db, key, claim))
+}
+
+func TestPreflightAsksAboutClientsOfABrokerThatNowServesOnlyLoopback(t *testing.T) {
+	t.Parallel()
+	released, db := lastWithoutKeyCheck(t), harness.NewDatabaseFor(t, true)
+	released.Migrate(t, db, false)
+	require.Contains(t, preflight(t, db, "JWT_ENABLED=", "QUEEN_BIND_ADDR="), "add loopback")
+	require.Contains(t, preflight(t, db, "JWT_ENABLED=false", "QUEEN_BIND_ADDR=127.0.0.1"), "add loopback")
+	require.Empty(t, preflight(t, db, "JWT_ENABLED=false", "QUEEN_BIND_ADDR=0.0.0.0"))
+	require.Empty(t, preflight(t, db, "JWT_ENABLED=", "QUEEN_ALLOWED_HOSTS=queen.example"))
+	require.Empty(t, preflight(t, db, "JWT_ENABLED=", "QUEEN_PREFLIGHT_CONFIRM=loopback"))
 }
 
 func TestPreflightNamesOnlyGrantsThatCoverAQueueThatEncrypts(t *testing.T) {
@@ -87,10 +103,12 @@ func TestPreflightNoticesAnOwnerThatSends(t *testing.T) {
 	}
 	released.Migrate(t, db, false)
 	released.StartBroker(t, db, upgradeKey).Configure(t, "patients", encryptingOptions)
+	db.Application(t, uuid.NewString())
 	require.Empty(t, preflight(t, db, upgradeKey))
 
 	db.Exec(t, `SELECT queen.send('patients', '1'), pg_stat_force_next_flush()`)
 	takeSendStep(t, db, harness.Value[string](t, db, `SELECT quote_ident(current_user)`))
+	require.Empty(t, preflight(t, db, upgradeKey))
 	current.Migrate(t, db, false)
 	db.Exec(t, `SELECT queen.send('patients', '2')`)
 }

@@ -4063,7 +4063,7 @@ export interface components {
             existed: boolean;
             /** @description When there was no such queue. */
             message?: string;
-            /** @description The groups that have popped from the queue by its name in the last 15 seconds, if there are any. Their next pop creates the queue again, with the default options. A pop that is already waiting does not. */
+            /** @description The groups that have popped from the queue by its name in the last 15 seconds, if there are any. Their next pop creates the queue again, with the default options and any encryption that it had. A pop that is already waiting does not. */
             pollingGroups?: string[];
         };
         QueueDepth: {
