@@ -26,7 +26,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20270105145725-281bf36e138f // indirect
+	github.com/queenmq/queen/sql v0.0.0-20270105164549-0a9a381188b0 // indirect
 )
 
 require (
