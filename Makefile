@@ -64,7 +64,7 @@ SWITCHES := QUEEN_HOTLIST=0 QUEEN_ACK_FUSION=0 QUEEN_ACK_REGISTRY=0 QUEEN_DEDUP_
 CLUSTER_TESTS := Client|ConsumeLoop|Consumers|ManualAcks|LateAck|FiftyRequests|UnderConcurrentLoad|TransactionResults|TransactionAcksUpdates
 
 # The end-to-end tests that expect the options, rows, sizes or calls of a queue that does not encrypt.
-PLAINTEXT_TESTS := WithoutAKey WithoutTheKey ADumpHolds WarningsNameTheCause WhatAnOmissionSwitchesOff \
+PLAINTEXT_TESTS := WithoutAKey WithoutTheKey ADumpHolds ADeletedQueueEncrypts WarningsNameTheCause WhatAnOmissionSwitchesOff \
 	OptionsWithoutEffect TestQueueStatusDetail TestMessageDetail ListedMessageHasItsKeys TestDeadLetterRow DeadLetterTakesAnyPayload \
 	NumbersDoNotExpandInDeadLetters RowsOfEarlierReleases FailingManyPartitions FetchKeepsItsByteLimits PopReplyStaysUnder16MiB \
 	ALongErrorIsShortened TestRedriveFilters OneCauseIsListed ALockedOrBadPartitionDoesNotFailTheOtherAcks \

@@ -267,6 +267,7 @@ func TestADeletedQueueEncryptsWhenItIsCreatedAgain(t *testing.T) {
 	}
 
 	b.DeleteQueue(t, "q")
+	b.DB.Exec(t, `SELECT queen.grant_application(current_user, $1)`, harness.Tenant())
 	_, err := b.DB.Pool.Exec(t.Context(), `SELECT queen.send('q', '1')`)
 	require.ErrorContains(t, err, "encrypts its payloads")
 	require.Equal(t, true, b.Delete(t, "/api/v1/resources/queues/q/encryption").Object(t)["changed"])

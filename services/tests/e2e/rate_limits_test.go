@@ -127,7 +127,12 @@ func TestEveryKindOfPopKeepsToTheLimits(t *testing.T) {
 				require.Equal(t, 3, got[partition], partition)
 			}
 			o.limit(`{"ratePerSecond":` + daily + `,"burst":5}`)
-			require.Equal(t, 5, totalOf(o.take(path(o))))
+			taken := 0
+			harness.Eventually(t, 30*time.Second, "the new burst, of which other brokers learn by a hint", func() bool {
+				taken += totalOf(o.take(path(o)))
+				return taken >= 5
+			})
+			require.Equal(t, 5, taken)
 			o.limit(`{"ratePerSecond":` + daily + `,"burst":5}`)
 			require.Empty(t, o.take(path(o)), "the same limits give no new burst")
 
