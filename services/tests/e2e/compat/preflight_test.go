@@ -98,11 +98,9 @@ func TestPreflightNamesOnlyGrantsThatCoverAQueueThatEncrypts(t *testing.T) {
 func TestPreflightNoticesAnOwnerThatSends(t *testing.T) {
 	t.Parallel()
 	released, db := lastWithoutKeyCheck(t), harness.NewDatabaseFor(t, true)
-	if harness.Tenant() != harness.DefaultTenant {
-		t.Skip("the owner sends for the default tenant")
-	}
 	released.Migrate(t, db, false)
-	released.StartBroker(t, db, upgradeKey).Configure(t, "patients", encryptingOptions)
+	// Without tokens the queue is the default tenant's, for which the owner sends.
+	released.StartBroker(t, db, upgradeKey, "JWT_ENABLED=false").Configure(t, "patients", encryptingOptions)
 	db.Application(t, uuid.NewString())
 	require.Empty(t, preflight(t, db, upgradeKey))
 
