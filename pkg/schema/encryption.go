@@ -79,10 +79,11 @@ type Senders struct {
 	Allow string   // the statements that give it to them
 }
 
-// PlaintextSenders reads a database of generation 8. It returns the roles that have a grant, and apart from them the owner.
+// PlaintextSenders reads a database of generation 8. It returns up to two entries: one for the roles that have a grant, and
+// one for the schema's owner.
 //
-// The owner needs no grant, so it counts if the table statistics show calls by anyone: every staged message that no
-// delayed message or schedule accounts for comes from queen.send.
+// The owner needs no grant, so it is included if the table statistics show that anyone has called queen.send. They do if
+// more messages were staged than delayed pushes and schedules have produced.
 func PlaintextSenders(ctx context.Context, db *pgdb.DB) (found []Senders, err error) {
 	err = db.Do(ctx, "look for roles that send to queues that encrypt", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, _ := conn.Query(ctx, `

@@ -293,7 +293,7 @@ BEGIN
         INSERT INTO queen.spool_fences (id, revoked_at) VALUES (queen.log_deletion_fence_v1(p_tenant, p_queue), clock_timestamp())
         ON CONFLICT (id) DO UPDATE SET revoked_at = EXCLUDED.revoked_at;
     EXCEPTION WHEN disk_full THEN
-        NULL; -- the deletion is what makes room
+        NULL; -- the deletion is what makes room, so it goes on without either row
     END;
     PERFORM queen.spool_purge_fences_v1();
     RETURN jsonb_build_object('deleted', TRUE, 'queue', p_queue, 'existed', TRUE);

@@ -1,4 +1,4 @@
-{{/* Not empty if clients need a token. Only false itself opens the brokers, and an unset value keeps a proxy in place of tokens. */}}
+{{/* Not empty if clients need a token. They do unless auth.enabled is false, or is unset while queen.keepsProxy holds. */}}
 {{- define "queen.tokens" -}}
 {{- if kindIs "invalid" .Values.auth.enabled -}}
 {{- if not (include "queen.keepsProxy" .) }}true{{ end -}}

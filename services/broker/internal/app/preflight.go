@@ -31,7 +31,7 @@ func (a *App) preflight(ctx context.Context) error {
 	if err := a.checkKey(ctx, false); err != nil {
 		return err
 	}
-	// No older release keeps serving during the upgrade, and their schemas lack what the remaining checks read.
+	// The remaining checks read tables and functions that schemas before the previous release do not have.
 	generation, err := schema.Installed(ctx, a.db.DB)
 	if err != nil || generation < schema.MinCompatible {
 		return err
@@ -43,7 +43,7 @@ func (a *App) preflight(ctx context.Context) error {
 }
 
 // checkClients names the changes since the previous release that may reject this installation's clients. Only the operator
-// knows whether they do, so the start of a broker does not depend on them.
+// knows whether they do, so these checks stop preflight but not the start of a broker.
 func (a *App) checkClients(ctx context.Context) error {
 	var steps []error
 	ask := func(name, format string, args ...any) {
