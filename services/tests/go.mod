@@ -26,7 +26,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20270105164549-0a9a381188b0 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20270105182436-26faa559cff1 // indirect
 )
 
 require (
