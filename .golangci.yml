@@ -100,8 +100,9 @@ linters:
           list-mode: lax
           files: ["**/pkg/wire/**", "**/pkg/segment/**", "**/pkg/envelope/**", "**/pkg/headers/**", "**/pkg/buildinfo/**", "**/pkg/socket/**", "!$test"]
           deny:
-            - {pkg: github.com/queenmq/queen/pkg, desc: "leaf packages import no other package of pkg, apart from the cipher and the rules for headers"}
+            - {pkg: github.com/queenmq/queen/pkg, desc: "leaf packages import no other package of pkg, apart from the cipher and the rules for headers and times"}
           allow:
+            - github.com/queenmq/queen/pkg/client/instant
             - github.com/queenmq/queen/pkg/envelope
             - github.com/queenmq/queen/pkg/headers
         platform:

@@ -48,8 +48,6 @@ type Ack struct {
 	noOffset bool
 
 	claim claimPosition
-	// afterSQL says that the handler has called AckTx for the message, so this ack should have no effect.
-	afterSQL bool
 	// unprocessable has AckDeadLetter sent as AckUnprocessable. Programs and their tests expect the former
 	// from Message.Outcome for a payload that does not decode.
 	unprocessable bool
@@ -145,7 +143,7 @@ func (c *Client) Ack(ctx context.Context, acks ...Ack) ([]AckResult, error) {
 		for j, r := range received {
 			i := group.positions[j]
 			if results[i] = r; r.Success {
-				acks[i].claim.noteOwnAck(acks[i], true)
+				acks[i].claim.noteOwnAck(acks[i], r.Applied == nil || *r.Applied)
 			} else {
 				results[i].Code = r.Code.orFromText(r.Error)
 				failures = append(failures, &ItemError{Index: i, TransactionID: r.TransactionID, Code: results[i].Code, Message: r.Error, Detail: r.Detail})

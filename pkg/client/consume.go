@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// The back-off of [Consume]. With the default three retries it outlasts an outage of 6 seconds.
+	// The back-off of [Consume].
 	firstSafeBackoff = time.Second
 	maxSafeBackoff   = 5 * time.Minute
 	// A consumer remembers for queueDelayTTL whether a queue has a retry delay, and waits for
@@ -24,8 +24,8 @@ const (
 // finish, hands back the other messages and returns nil. A second signal cancels the handlers, and
 // a third has its usual effect. Other errors are those of [NewConsumer] and [Consumer.Run].
 //
-// Without [ConsumerConfig.Backoff], a failed message waits for its queue's retryDelay if that is
-// active, and otherwise for a second, doubling up to 5 minutes.
+// Without [ConsumerConfig.Backoff], a failed message waits for its queue's retryDelay if it has
+// one, and otherwise for a second, doubling up to 5 minutes.
 func Consume[T any](ctx context.Context, c *Client, config ConsumerConfig, handler Handler[T]) error {
 	consumer, err := NewConsumer(c, config, handler)
 	if err != nil {
@@ -57,7 +57,7 @@ func Consume[T any](ctx context.Context, c *Client, config ConsumerConfig, handl
 	return consumer.Run(context.WithoutCancel(ctx))
 }
 
-// queueDelays remembers which queues have an active retryDelay. A nil one says that none has.
+// queueDelays remembers which queues have a retryDelay. A nil one says that none has.
 type queueDelays struct {
 	mu     sync.Mutex // protects queues, and is held while a broker is asked
 	queues map[string]queueDelay
@@ -82,7 +82,7 @@ func (d *queueDelays) active(ctx context.Context, c *Client, queue string) bool 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queueDelayTimeout)
 	defer cancel()
 	if q, err := c.Queue(ctx, queue); err == nil {
-		known = queueDelay{q.Options.RetryDelayActive != nil && *q.Options.RetryDelayActive, time.Now().Add(queueDelayTTL)}
+		known = queueDelay{q.Options.RetryDelay != nil && *q.Options.RetryDelay > 0, time.Now().Add(queueDelayTTL)}
 	} else {
 		known.until = time.Now().Add(queueDelayRetry)
 	}

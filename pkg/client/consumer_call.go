@@ -1,10 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -16,6 +18,9 @@ const maxTimeoutGrace = 5 * time.Second
 // ErrHandlerTimeout is the cause with which [ConsumerConfig.HandlerTimeout] ends a handler's context.
 var ErrHandlerTimeout = errors.New("the handler timed out")
 
+// ErrNotCommitted fails a message whose handler has begun to acknowledge it, and has gone on without a commit.
+var ErrNotCommitted = errors.New("the handler's own ack has not committed: its transaction was rolled back or is still open")
+
 // handlerCall is one call of the handler, on messages[first:end] of its claim.
 type handlerCall struct {
 	first, end int
@@ -26,6 +31,15 @@ type handlerCall struct {
 	// messages[:committed].
 	own       atomic.Pointer[ownAck]
 	committed atomic.Int64
+	// The handler has tried to complete messages[:expected], and at its last try messages[:tried].
+	expected, tried atomic.Int64
+	// unreportable is set if the handler has succeeded with messages that its ack of a later one may have completed. A
+	// failure of the first would then make a dead letter, so the rest is left to the expiry of the lease.
+	unreportable bool
+
+	mu sync.Mutex // protects the next two
+	// named has the messages that a committed ack of the handler has named, and inSQL those of its latest SQL transaction.
+	named, inSQL []int
 
 	// The rest belongs to the consumer's watch once the call has begun.
 	reports     int  // warnings that the call takes long
@@ -48,40 +62,149 @@ type claimPosition struct {
 	index int
 }
 
+// call returns the latest call of the claim, if the message belongs to it.
+func (at claimPosition) call() *handlerCall {
+	if at.claim == nil {
+		return nil
+	}
+	if call := at.claim.latest.Load(); at.index >= call.first && at.index < call.end {
+		return call
+	}
+	return nil
+}
+
 // noteOwnAck tells the consumer that a handler acknowledges the message itself.
 func (at claimPosition) noteOwnAck(ack Ack, committed bool) {
-	if at.claim == nil {
+	call := at.call()
+	if call == nil {
 		return
 	}
-	call := at.claim.latest.Load()
-	if at.index < call.first || at.index >= call.end || call.own.Load().released() {
+	call.mu.Lock()
+	defer call.mu.Unlock()
+	if call.inSQL = nil; committed {
+		call.named = append(call.named, at.index)
+	}
+	call.record(at.index, ack.Status == "" || ack.Status == AckCompleted, committed)
+}
+
+// noteSQLAck is noteOwnAck for an ack in an open SQL transaction. earlier is the result of expectAck, whose ack has
+// committed or is in the same transaction.
+func (at claimPosition) noteSQLAck(earlier *Message) {
+	call := at.call()
+	if call == nil {
 		return
 	}
-	completes := ack.Status == "" || ack.Status == AckCompleted
+	call.mu.Lock()
+	defer call.mu.Unlock()
+	if earlier == nil || earlier.claim.index != call.lastInSQL() {
+		call.inSQL = nil
+	}
+	call.inSQL = append(call.inSQL, at.index)
+	call.record(at.index, true, false)
+}
+
+// notePassed tells the consumer that the group has passed the message. That proves the commit of its own ack only if
+// no other ack has followed that.
+func (at claimPosition) notePassed() {
+	call := at.call()
+	if call == nil {
+		return
+	}
+	call.mu.Lock()
+	defer call.mu.Unlock()
+	if at.index == call.lastInSQL() {
+		call.named, call.inSQL = append(call.named, call.inSQL...), nil
+	}
+	call.record(at.index, true, true)
+}
+
+// lastInSQL returns the last of inSQL, or -1. The caller holds mu.
+func (call *handlerCall) lastInSQL() int {
+	if len(call.inSQL) == 0 {
+		return -1
+	}
+	return call.inSQL[len(call.inSQL)-1]
+}
+
+// record applies an ack to the progress of the call. The caller holds mu.
+func (call *handlerCall) record(index int, completes, committed bool) {
+	if call.own.Load().released() {
+		return
+	}
 	if completes && committed {
-		call.committed.Store(max(call.committed.Load(), int64(at.index+1)))
+		call.committed.Store(max(call.committed.Load(), int64(index+1)))
+	} else if completes {
+		call.expected.Store(max(call.expected.Load(), int64(index+1)))
 	}
 	call.own.Store(&ownAck{completes, committed})
 }
 
-const notCommitted = "queen: a handler returned although its SQL transaction had not committed; returning completes its message anyway"
-
-// sqlAck is an ack in a handler's SQL transaction. The next ack finds out whether it has committed: that of a
-// later handler, or else the consumer's.
-type sqlAck struct {
-	index  int
-	offset int64
-	xid    string
+// expectAck tells the consumer that only the handler's own transaction may complete the message. It returns an
+// earlier message of the call whose ack is not known to have committed, or nil.
+func (at claimPosition) expectAck() *Message {
+	call := at.call()
+	if call == nil {
+		return nil
+	}
+	end := int64(at.index + 1)
+	call.expected.Store(max(call.expected.Load(), end))
+	if tried := call.tried.Swap(end); tried < end && tried > call.committed.Load() {
+		return at.claim.delivered(int(tried - 1))
+	}
+	return nil
 }
 
-// earlierSQLAck returns the claim's last ack in SQL, if the handler that made it has returned.
-func (at claimPosition) earlierSQLAck() sqlAck {
-	if at.claim != nil {
-		if last := at.claim.lastSQLAck.Load(); last != nil && last.index < at.claim.latest.Load().first {
-			return *last
-		}
+// delivered returns a copy of a message, so that nothing a handler changes or keeps affects the consumer's acks.
+func (p *claim) delivered(index int) *Message {
+	m := *p.messages[index]
+	m.claim = claimPosition{p, index}
+	return &m
+}
+
+// requireCommitted asks the broker whether the group has passed a message, because only the cursor shows a rollback to a savepoint.
+func (c *Client) requireCommitted(ctx context.Context, m *Message) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
+	defer cancel()
+	state, err := c.Wait(ctx, m.Queue, cmp.Or(m.Group, QueueModeGroup), WaitOptions{Partition: m.Partition, Offset: &m.Offset, Timeout: -1})
+	switch {
+	case err != nil:
+		return RetryAfter(0, fmt.Errorf("check whether the handler's own ack has committed: %w", err))
+	case state != WaitCompleted && state != WaitSkipped:
+		return ErrNotCommitted
 	}
-	return sqlAck{}
+	m.claim.notePassed()
+	return nil
+}
+
+// confirm returns the result of a call, or else an error if that would complete a message in place of the handler's own ack.
+func (c *Consumer) confirm(p *claim, call *handlerCall) error {
+	if own := call.own.Load(); own != nil && !own.completes && (own.committed || call.err == nil) {
+		if own.committed {
+			return call.err
+		}
+		return ErrNotCommitted
+	}
+	expected := int(call.expected.Load())
+	if expected <= int(call.committed.Load()) {
+		return call.err
+	}
+	err := c.client.requireCommitted(p.ctx, p.delivered(expected-1))
+	_, unknown := errors.AsType[*decision](err)
+	failed, _ := call.failedAt()
+	call.unreportable = unknown && expected-1 > call.first && failed >= expected
+	call.mu.Lock()
+	last := call.lastInSQL()
+	call.mu.Unlock()
+	if last < expected-1 && last >= int(call.committed.Load()) {
+		_ = c.client.requireCommitted(p.ctx, p.delivered(last)) // It may have committed although a later ack was refused.
+	}
+	switch {
+	case err == nil, failed <= max(call.first, int(call.committed.Load())):
+		return call.err
+	case failed < expected: // FailAt completes the messages before its index.
+		return cmp.Or(c.client.requireCommitted(p.ctx, p.delivered(failed-1)), call.err)
+	}
+	return err
 }
 
 // failedAt returns the position in the claim of the first message that the call did not complete. known
@@ -90,7 +213,7 @@ func (call *handlerCall) failedAt() (position int, known bool) {
 	if call.err == nil {
 		return call.end, true
 	}
-	if at, ok := errors.AsType[*indexedError](call.err); ok && at.within(call.end-call.first) {
+	if at := soleIndex(call.err); at != nil && at.within(call.end-call.first) {
 		return call.first + at.index, true
 	}
 	return call.first, call.end-call.first == 1
@@ -114,18 +237,65 @@ func (c *Consumer) callHandler(p *claim) *handlerCall {
 	if !c.mayBegin(p) {
 		return nil
 	}
-	// The handler gets copies, so that nothing it changes or keeps affects the consumer's acks.
 	delivered := make([]Message, call.end-call.first)
 	for i := range delivered {
-		delivered[i] = *p.messages[call.first+i]
-		delivered[i].claim = claimPosition{p, call.first + i}
+		delivered[i] = *p.delivered(call.first + i)
 	}
 	if c.config.HandlerTimeout > 0 {
 		call.err = c.handleWithTimeout(p.ctx, delivered)
 	} else {
-		call.err = c.handle(p.ctx, delivered)
+		call.err = c.handleWatching(p.ctx, delivered)
+	}
+	result := call.err
+	failed, _ := call.failedAt()
+	call.err = c.confirm(p, call)
+	if result != nil {
+		c.reportPassed(p, call, failed, result)
 	}
 	return call
+}
+
+// reportPassed reports the messages from failed on that a handler's acks have passed without naming them. They cannot
+// come again, so the broker makes them dead letters.
+func (c *Consumer) reportPassed(p *claim, call *handlerCall, failed int, result error) {
+	call.mu.Lock()
+	named, end := map[int]bool{}, int(call.committed.Load())
+	for _, i := range call.named {
+		named[i], end = true, max(end, i)
+	}
+	call.mu.Unlock()
+	var acks []Ack
+	text := p.messages[failed].Outcome(p.ctx, result).Error
+	for i := failed; i < end; i++ {
+		if !named[i] {
+			ack := p.messages[i].Ack(AckFailed)
+			ack.Error = text
+			acks = append(acks, ack)
+		}
+	}
+	if len(acks) > 0 {
+		c.log.WarnContext(p.ctx, "queen: a handler failed, so messages that may have been passed without their own ack are reported as failed",
+			"partition", p.messages[0].Partition, "messages", len(acks), "error", text)
+		c.writing.Go(func() { c.write(p.lease.writes, p.lease, acks, true) })
+	}
+}
+
+// watchedContext records whether a handler has asked for its end.
+type watchedContext struct {
+	context.Context //nolint:containedctx // it is a context
+	watched         atomic.Bool
+}
+
+func (w *watchedContext) Done() <-chan struct{} { w.watched.Store(true); return w.Context.Done() }
+func (w *watchedContext) Err() error            { w.watched.Store(true); return w.Context.Err() }
+
+// handleWatching does not take nil for success from a handler that may have returned because its context ended.
+func (c *Consumer) handleWatching(ctx context.Context, messages []Message) error {
+	w := &watchedContext{Context: ctx}
+	if err := c.handle(w, messages); err != nil || !w.watched.Load() {
+		return err
+	}
+	return context.Cause(ctx)
 }
 
 // handleWithTimeout runs the handler in a goroutine of its own, because one that ignores its context
@@ -135,7 +305,7 @@ func (c *Consumer) handleWithTimeout(ctx context.Context, messages []Message) er
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, ErrHandlerTimeout)
 	defer cancel()
 	result := make(chan error, 1)
-	go func() { result <- c.handle(ctx, messages) }()
+	go func() { result <- c.handleWatching(ctx, messages) }()
 	deadline, _ := ctx.Deadline()
 	select {
 	case err := <-result:

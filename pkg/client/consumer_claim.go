@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"log/slog"
 	"sync/atomic"
 	"time"
 )
@@ -23,13 +22,12 @@ type claim struct {
 	done         chan struct{}
 	lost, paused atomic.Bool
 	// latest is the last call of the handler, or nil before the first.
-	latest     atomic.Pointer[handlerCall]
-	lastSQLAck atomic.Pointer[sqlAck]
-	log        *slog.Logger
+	latest atomic.Pointer[handlerCall]
 
 	// The rest belongs to the goroutine that serves the claim.
 	completed  int // messages[:completed] need no handler any more
 	written    int // the broker has the acks of messages[:written]
+	failedEnd  int // the end of a batch that has failed
 	writtenAt  time.Time
 	sliceBegan time.Time
 	touched    bool // an ack has been sent, by the consumer or by a handler
@@ -52,16 +50,26 @@ func (p *claim) lose() bool {
 // afterProgress returns the acks, after the one that keeps the completed messages from returning.
 func (p *claim) afterProgress(acks ...Ack) []Ack {
 	if p.completed > p.written {
-		progress := p.messages[p.completed-1].Ack(AckCompleted)
-		last := p.lastSQLAck.Load()
-		progress.afterSQL = last != nil && last.index == p.completed-1
-		return append([]Ack{progress}, acks...)
+		return append([]Ack{p.messages[p.completed-1].Ack(AckCompleted)}, acks...)
+	}
+	return acks
+}
+
+// endWith returns the acks that end the claim with the one for its next message. They name the rest of a batch that has
+// failed, because an ack of its handler may still pass those, and the broker keeps only what is reported. Their errors
+// also tell a rate limit that they were begun.
+func (p *claim) endWith(next Ack) []Ack {
+	acks := p.afterProgress(next)
+	for i := p.completed + 1; i < p.failedEnd; i++ {
+		ack := p.messages[i].Ack(AckRetry)
+		ack.Error = "its batch failed"
+		acks = append(acks, ack)
 	}
 	return acks
 }
 
 // handBack returns the acks that release the remaining messages without using a retry.
-func (p *claim) handBack() []Ack { return p.afterProgress(p.messages[p.completed].Ack(AckRetry)) }
+func (p *claim) handBack() []Ack { return p.endWith(p.messages[p.completed].Ack(AckRetry)) }
 
 // process handles the messages in order until one is not completed, and returns the acks that end
 // the claim. It sends acks only between handlers, so it never waits for a handler's transaction.
@@ -80,6 +88,10 @@ func (c *Consumer) process(p *claim) []Ack {
 		call := c.callHandler(p)
 		if call == nil {
 			return p.handBack()
+		}
+		if call.unreportable {
+			c.log.WarnContext(p.ctx, "queen: a batch waits for its lease to end, because the broker did not say whether its own ack has committed")
+			return p.afterProgress()
 		}
 		if acks, ended := c.settle(p, call); ended {
 			return acks
@@ -109,19 +121,19 @@ func (c *Consumer) settle(p *claim, call *handlerCall) (acks []Ack, ended bool) 
 		return nil, false
 	}
 	m := p.messages[min(failed, call.end-1)]
-	if !known && !own.released() {
+	if !known && !own.released() && p.completed < call.end {
+		p.failedEnd = call.end
 		ack := m.Outcome(p.ctx, call.err)
 		divide := ack.Status != AckRetry
 		if divide {
 			c.log.WarnContext(p.ctx, "queen: a batch failed, so its messages are handled one at a time", "partition", m.Partition, "error", call.err)
 		}
 		if p.lease.rateLimited && p.completed < call.end-1 {
-			// Only a new delivery counts against the limit. An error on the last message says that all were begun.
-			first, last := p.messages[p.completed].Ack(AckRetry), p.messages[call.end-1].Ack(AckRetry)
-			if last.Error = "its batch failed"; !divide {
+			first := p.messages[p.completed].Ack(AckRetry) // Only a new delivery counts against the limit.
+			if !divide {
 				first.Delay, first.Error = ack.Delay, ack.Error
 			}
-			return p.afterProgress(first, last), true
+			return p.endWith(first), true
 		}
 		if divide {
 			p.singly, p.sliceBegan = true, time.Now() // What is handed back returns as a batch, and fails again.
@@ -136,11 +148,15 @@ func (c *Consumer) settle(p *claim, call *handlerCall) (acks []Ack, ended bool) 
 		return nil, false
 	}
 	p.completed = min(p.completed, call.end-1)
-	if own != nil && !own.committed && call.end < len(p.messages) {
-		// If the handler's ack did commit, the broker ignores ours, so a second one releases the rest.
-		return p.afterProgress(ack, p.messages[call.end].Ack(AckRetry)), true
+	if own != nil && !own.committed {
+		p.failedEnd = max(p.failedEnd, call.end)
 	}
-	return p.afterProgress(ack), true
+	acks = p.endWith(ack)
+	if rest := max(call.end, p.failedEnd); own != nil && !own.committed && rest < len(p.messages) {
+		// If the handler's ack did commit, the broker ignores ours, so a second one releases the rest.
+		acks = append(acks, p.messages[rest].Ack(AckRetry))
+	}
+	return acks, true
 }
 
 // writeProgress acknowledges the completed messages if that is due. It has a deadline of its own, because
@@ -151,7 +167,7 @@ func (c *Consumer) writeProgress(p *claim) {
 	}
 	ctx, cancel := context.WithDeadline(p.ctx, p.lease.expiry())
 	defer cancel()
-	if c.write(ctx, p.lease, p.afterProgress()) {
+	if c.write(ctx, p.lease, p.afterProgress(), false) {
 		p.written, p.writtenAt, p.touched = p.completed, time.Now(), true
 	} else {
 		p.lose()

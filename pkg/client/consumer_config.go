@@ -59,7 +59,7 @@ type ConsumerConfig struct {
 	// too. It is left running while its partition goes on, and no longer counts towards Concurrency. Zero means no limit.
 	HandlerTimeout time.Duration
 	// Backoff returns how long a partition waits after the given [Message.Attempt] has failed; see
-	// [ExponentialBackoff]. Without it, or if it returns zero, the queue's retryDelay applies, which by default is none.
+	// [ExponentialBackoff]. Without it, or if it returns zero, the queue's retryDelay applies.
 	// [Consume] has a default of its own.
 	Backoff func(attempt int) time.Duration
 }

@@ -19,6 +19,8 @@ type lease struct {
 	received time.Time
 	// rateLimited is set if its messages count against a rate limit.
 	rateLimited bool
+	// writes is the context of its acks.
+	writes context.Context //nolint:containedctx // it outlives the handlers' contexts
 	// results receives the acks of each claim when it ends, and has room for all of them.
 	results chan []Ack
 	// written is called when the acks have been sent. Only a suspect sets it, which is alone in its lease.
@@ -30,15 +32,15 @@ type lease struct {
 // leaseKey is the key of the *lease in the context of its handlers.
 type leaseKey struct{}
 
-func (c *Consumer) newLease(handlers context.Context, batch *Batch, expires time.Time) *lease {
-	l := &lease{id: batch.LeaseID, received: time.Now(), rateLimited: batch.RateLimited}
+func (c *Consumer) newLease(handlers, writes context.Context, batch *Batch, expires time.Time) *lease {
+	l := &lease{id: batch.LeaseID, received: time.Now(), rateLimited: batch.RateLimited, writes: writes}
 	l.expires.Store(&expires)
 	handlers = context.WithValue(handlers, leaseKey{}, l)
 	byPartition := map[string]*claim{}
 	for _, m := range batch.Messages {
 		p := byPartition[m.PartitionID]
 		if p == nil {
-			p = &claim{log: c.log, lease: l, partitionID: m.PartitionID, done: make(chan struct{})}
+			p = &claim{lease: l, partitionID: m.PartitionID, done: make(chan struct{})}
 			p.ctx, p.cancel = context.WithCancelCause(handlers)
 			byPartition[m.PartitionID], l.claims = p, append(l.claims, p)
 		}
@@ -69,7 +71,7 @@ func (c *Consumer) keep(ctx context.Context, l *lease) {
 			}
 		}
 		c.writing.Go(func() {
-			if c.write(ctx, l, acks); l.written != nil {
+			if c.write(ctx, l, acks, false); l.written != nil {
 				l.written()
 			}
 		})
@@ -116,9 +118,14 @@ func (c *Consumer) extend(ctx context.Context, l *lease) error {
 }
 
 // write sends acks, and reports whether the broker accepted all. It repeats those that failed for a
-// temporary reason until the lease expires, after which their messages are delivered again.
-func (c *Consumer) write(ctx context.Context, l *lease, acks []Ack) bool {
-	accepted := true
+// temporary reason until the lease expires, after which their messages are delivered again. Failures of
+// messages that the group has passed need no lease, and are repeated for as long as a new one would last.
+func (c *Consumer) write(ctx context.Context, l *lease, acks []Ack, passed bool) bool {
+	accepted, until := true, l.expiry
+	if passed {
+		end := time.Now().Add(c.options.Lease)
+		until = func() time.Time { return end }
+	}
 	for failures := 1; len(acks) > 0; failures++ {
 		results, err := c.sendAcks(ctx, acks)
 		switch {
@@ -130,8 +137,12 @@ func (c *Consumer) write(ctx context.Context, l *lease, acks []Ack) bool {
 			c.fail(fmt.Errorf("ack: %w", err))
 			return false
 		}
-		if len(acks) > 0 && (time.Now().After(l.expiry()) || !sleep(ctx, backoff(failures, err))) {
-			c.log.WarnContext(ctx, "queen: acks were not written, so their messages may be delivered again", "acks", len(acks), "error", err)
+		if len(acks) > 0 && (time.Now().After(until()) || !sleep(ctx, backoff(failures, err))) {
+			if log := c.log.With("acks", len(acks), "error", err); passed {
+				log.WarnContext(ctx, "queen: acks were not written, so their messages may count as completed")
+			} else {
+				log.WarnContext(ctx, "queen: acks were not written, so their messages may be delivered again")
+			}
 			return false
 		}
 	}
@@ -156,8 +167,6 @@ func (c *Consumer) unsettled(ctx context.Context, l *lease, acks []Ack, results 
 		switch {
 		case r.Halted:
 			c.log.ErrorContext(ctx, "queen: a partition has halted", "partitionId", acks[i].PartitionID, "transactionId", r.TransactionID)
-		case r.Success && !r.Noop && acks[i].afterSQL:
-			c.log.ErrorContext(ctx, notCommitted, "partitionId", acks[i].PartitionID, "transactionId", r.TransactionID)
 		case r.Success:
 		case !r.Code.final():
 			again = append(again, acks[i])

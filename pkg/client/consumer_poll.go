@@ -76,7 +76,7 @@ func (c *Consumer) accept(run contexts, batch *Batch, sent time.Time) {
 	}
 	// The response may have been delayed, but the broker granted the lease before its wait ended.
 	granted := sent.Add(min(time.Since(sent), c.options.Wait))
-	l := c.newLease(run.handlers, batch, granted.Add(c.options.Lease))
+	l := c.newLease(run.handlers, run.writes, batch, granted.Add(c.options.Lease))
 	c.writing.Go(func() { c.keep(run.writes, l) })
 	for _, p := range c.register(l.claims) {
 		slot := c.acquireHandler(p)
@@ -91,7 +91,7 @@ func (c *Consumer) checkConflation(ctx context.Context, batch *Batch) {
 	case !c.options.Conflation || batch.Conflation || batch.Paused:
 	case batch.ConflationConflict:
 		c.conflictLogged.Do(func() {
-			c.log.WarnContext(ctx, "queen: the group was created without conflation and gets every message; delete it to change that")
+			c.log.WarnContext(ctx, "queen: the group was created without conflation and gets every message; to change that, delete it from this queue, which also resets its position")
 		})
 	case c.options.Queue != "" || len(batch.Messages) > 0: // Labels that match no queue have no echo.
 		c.fail(ErrConflation)

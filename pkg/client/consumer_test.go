@@ -200,7 +200,7 @@ func TestConsumerCancelsAHandlerWhenItsLeaseExpiresInAnOutage(t *testing.T) {
 	}))
 	require.ErrorIs(t, cause, client.ErrLeaseLost)
 	require.Equal(t, client.DefaultConsumerLease, ran)
-	require.Equal(t, [][]string{{"p0/0 completed", "p0/1 retry"}}, b.acks)
+	require.Equal(t, [][]string{{"p0/0 retry"}}, b.acks)
 }
 
 func TestConsumerEndsOnOtherClientErrors(t *testing.T) {

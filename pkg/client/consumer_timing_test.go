@@ -74,7 +74,8 @@ func TestPauseOrEndOfALeaseStopsItsBatchWithinThreeSeconds(t *testing.T) {
 			return nil
 		}))
 		require.Equal(t, want, cause)
-		require.Equal(t, [][]string{{"p0/1 completed", "p0/2 retry"}}, b.acks)
+		acks := map[string][]string{"paused": {"p0/1 completed", "p0/2 retry"}, "ended": {"p0/0 completed", "p0/1 retry"}}
+		require.Equal(t, [][]string{acks[state]}, b.acks)
 	}
 }
 

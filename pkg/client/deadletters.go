@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"iter"
@@ -75,9 +76,22 @@ func (c *Client) DeadLetters(ctx context.Context, filter DeadLetterFilter) iter.
 type ReplayOptions struct {
 	Queue     string `json:"queue,omitempty"`
 	Partition string `json:"partition,omitempty"`
-	// OnlyGroup gives the message only to the group that gave it up. It excludes another queue or partition.
-	// Otherwise every group receives it, including those that have handled the original.
+	// AllGroups gives the message to every group, including those that have handled the original. By default only the
+	// group that gave it up receives it, unless Queue is another queue that no named group of the original one reads.
+	AllGroups bool `json:"-"`
+	// OnlyGroup restricts the message to its group in such a queue too.
 	OnlyGroup bool `json:"onlyGroup,omitempty"`
+}
+
+// onlyGroup returns the member of that name for a request. nil leaves the choice to the broker.
+func onlyGroup(only, all bool) (*bool, error) {
+	if only && all {
+		return nil, invalid("set only one of OnlyGroup and AllGroups")
+	}
+	if only || all {
+		return &only, nil
+	}
+	return nil, nil //nolint:nilnil // the member is left out
 }
 
 // Replayed is the result of the replay of one dead letter.
@@ -87,6 +101,8 @@ type Replayed struct {
 	Result    string `json:"result"`
 	Queue     string `json:"queue"`
 	Partition string `json:"partition"`
+	// OnlyGroup is set if only the group of the dead letter receives it.
+	OnlyGroup bool `json:"onlyGroup"`
 	// As is the new message.
 	As struct {
 		TransactionID string `json:"transaction_id"`
@@ -97,28 +113,26 @@ type Replayed struct {
 // ReplayDeadLetter appends a dead letter to a partition as a new message, and deletes it in the same
 // transaction. A second replay therefore matches [ErrNotFound].
 func (c *Client) ReplayDeadLetter(ctx context.Context, id string, options ReplayOptions) (Replayed, error) {
-	if err := checkUTF8(options.Queue, options.Partition); err != nil {
+	only, err := onlyGroup(options.OnlyGroup, options.AllGroups)
+	if err := cmp.Or(err, checkUTF8(options.Queue, options.Partition)); err != nil {
 		return Replayed{}, err
 	}
-	return callFor[Replayed](ctx, c, Request{Method: http.MethodPost, Path: Path("/api/v1/dlq/%s/replay", id), Body: options})
+	body := struct {
+		ReplayOptions
+		OnlyGroup *bool `json:"onlyGroup,omitempty"`
+	}{options, only}
+	return callFor[Replayed](ctx, c, Request{Method: http.MethodPost, Path: Path("/api/v1/dlq/%s/replay", id), Body: body})
 }
 
-// ReplayMessage replays the newest dead letter of a message to its own partition.
+// ReplayMessage replays the newest dead letter of a message to its own partition and group.
 func (c *Client) ReplayMessage(ctx context.Context, partitionID, transactionID string) (Replayed, error) {
 	return callFor[Replayed](ctx, c, Request{Method: http.MethodPost, Path: Path(messagePath+"/retry", partitionID, transactionID)})
 }
 
-// ReplayMessageToGroup is like [Client.ReplayMessage], but only the group of that dead letter receives it.
-func (c *Client) ReplayMessageToGroup(ctx context.Context, partitionID, transactionID string) (Replayed, error) {
-	return callFor[Replayed](ctx, c, Request{
-		Method: http.MethodPost, Path: Path(messagePath+"/retry", partitionID, transactionID), Body: ReplayOptions{OnlyGroup: true},
-	})
-}
-
 // RedriveOptions are the options of [Client.Redrive].
 type RedriveOptions struct {
-	// OnlyGroup gives each message only to the group that gave it up. It excludes ToQueue.
-	// Otherwise every group receives it, including those that have handled the original.
+	// AllGroups and OnlyGroup are as in [ReplayOptions].
+	AllGroups bool `json:"-"`
 	OnlyGroup bool `json:"onlyGroup,omitempty"`
 	// ToQueue is another destination, which is created if needed. Partitions keep their names.
 	ToQueue string `json:"toQueue,omitempty"`
@@ -142,21 +156,23 @@ type Redriven struct {
 		KeyMissing int64 `json:"keyMissing"`
 		Unreadable int64 `json:"unreadable"`
 	} `json:"skipped"`
-	// GroupDeleted counts further ones that stay, because OnlyGroup was set and their group no longer reads the queue.
+	// GroupDeleted counts further ones that stay, because they are for a group that does not read the destination.
 	GroupDeleted int64 `json:"-"`
 }
 
 // Redrive replays the matching dead letters of one queue, oldest first and in order within a
-// partition. Without OnlyGroup, a message that several groups gave up is replayed once. Repeat the call
+// partition. If all groups receive it, a message that several gave up is replayed once. Repeat the call
 // after an error, and until nothing remains.
 func (c *Client) Redrive(ctx context.Context, filter DeadLetterFilter, options RedriveOptions) (Redriven, error) {
-	if err := checkUTF8(filter.Queue, filter.Partition, filter.Group, filter.ErrorContains, options.ToQueue); err != nil {
+	only, err := onlyGroup(options.OnlyGroup, options.AllGroups)
+	if err := cmp.Or(err, checkUTF8(filter.Queue, filter.Partition, filter.Group, filter.ErrorContains, options.ToQueue)); err != nil {
 		return Redriven{}, err
 	}
 	body := struct {
 		DeadLetterFilter
 		RedriveOptions
-	}{filter, options}
+		OnlyGroup *bool `json:"onlyGroup,omitempty"`
+	}{filter, options, only}
 	result, err := callFor[Redriven](ctx, c, Request{
 		Method: http.MethodPost, Path: "/api/v1/dlq/redrive", Body: body, Wait: bulkWait, Idempotent: options.DryRun,
 	})

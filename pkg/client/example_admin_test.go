@@ -16,10 +16,9 @@ func ExampleClient_ConfigureQueue() {
 	}
 	// Retry after 1, 2, 4, 8 and 16 seconds. The other options keep their values.
 	_, err = c.ConfigureQueue(context.Background(), "orders", client.QueueOptions{
-		RetryLimit:       new(5),
-		RetryDelay:       new(time.Second),
-		RetryDelayActive: new(true),
-		RetryBackoff:     new(2.0),
+		RetryLimit:   new(5),
+		RetryDelay:   new(time.Second),
+		RetryBackoff: new(2.0),
 	})
 	if err != nil {
 		log.Fatal(err)

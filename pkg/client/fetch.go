@@ -16,6 +16,8 @@ const MaxFetchEntries = 1024
 var (
 	// ErrOffsetOutOfRange means that an offset is no longer stored, or beyond the next one to be written.
 	ErrOffsetOutOfRange = errors.New("offset out of range")
+	// ErrPartitionReplaced means that the partition to which an offset belongs was removed. Its name starts again at offset 0.
+	ErrPartitionReplaced = errors.New("the partition was removed")
 	// ErrPopMaintenance means that the broker withholds all messages until pop maintenance ends.
 	ErrPopMaintenance = errors.New("pop maintenance is on, so the broker withholds all messages")
 )
@@ -23,6 +25,7 @@ var (
 // The codes of a [FetchError] that have a sentinel.
 const (
 	codeUnknownQueue = "UNKNOWN_TOPIC_OR_PARTITION"
+	codeReplaced     = "PARTITION_REPLACED"
 	codeOutOfRange   = "OFFSET_OUT_OF_RANGE"
 )
 
@@ -36,8 +39,7 @@ type Record struct {
 	CreatedAt        time.Time
 	// ReplayOf is set if the message is a replayed dead letter.
 	ReplayOf *ReplayOf `json:",omitempty"`
-	// These are as in a [Message], and empty from a broker of an earlier release. Only a [Client.Read] of a
-	// whole queue knows PartitionID.
+	// These are as in a [Message]. A reader that stores its offset must store PartitionID with it.
 	ID, PartitionID, TraceID, ProducerSub string `json:",omitempty"`
 }
 
@@ -50,6 +52,9 @@ type FetchEntry struct {
 	// Partition defaults to DefaultPartition. One that does not exist yet reads as empty.
 	Partition string `json:"partition,omitempty"`
 	Offset    int64  `json:"offset"`
+	// PartitionID is that of the result or record from which Offset was taken. If that partition was
+	// removed since, the entry fails with [ErrPartitionReplaced].
+	PartitionID string `json:"partitionId,omitempty"`
 	// MaxBytes limits the JSON of the records, except for the first. The broker's default is 1 MiB.
 	MaxBytes int `json:"maxBytes,omitempty"`
 }
@@ -61,12 +66,14 @@ type FetchResult struct {
 	Records []*Record
 	// LogStart is the lowest offset that is stored, and HighWatermark the next one to be written.
 	LogStart, HighWatermark int64
+	// PartitionID is empty while the partition does not exist.
+	PartitionID string
 	// Err is a [*FetchError] if the entry could not be read.
 	Err error
 }
 
 // FetchError says why a queue or partition cannot be read. It matches [ErrNotFound] if the queue
-// does not exist, and [ErrOffsetOutOfRange] if the offset is wrong.
+// does not exist, and [ErrOffsetOutOfRange] or [ErrPartitionReplaced] if the position is wrong.
 type FetchError struct {
 	Queue, Partition string
 	Offset           int64
@@ -86,14 +93,15 @@ func (e *FetchError) Error() string {
 
 // Is reports whether target is the kind of this error.
 func (e *FetchError) Is(target error) bool {
-	return target == ErrNotFound && e.Code == codeUnknownQueue || target == ErrOffsetOutOfRange && e.Code == codeOutOfRange
+	return target == ErrNotFound && e.Code == codeUnknownQueue || target == ErrOffsetOutOfRange && e.Code == codeOutOfRange ||
+		target == ErrPartitionReplaced && e.Code == codeReplaced
 }
 
 // fetchedEntry is a result as the API sends it.
 type fetchedEntry struct {
-	Queue, Partition, Error, Detail string
-	LogStartOffset, HighWatermark   int64
-	Records                         []struct {
+	Queue, Partition, PartitionID, Error, Detail string
+	LogStartOffset, HighWatermark                int64
+	Records                                      []struct {
 		Offset        int64
 		TransactionID string
 		Payload       json.RawMessage
@@ -106,13 +114,13 @@ type fetchedEntry struct {
 }
 
 func (e fetchedEntry) result(offset int64) FetchResult {
-	result := FetchResult{LogStart: e.LogStartOffset, HighWatermark: e.HighWatermark}
+	result := FetchResult{LogStart: e.LogStartOffset, HighWatermark: e.HighWatermark, PartitionID: e.PartitionID}
 	if e.Error != "" {
 		result.Err = &FetchError{Queue: e.Queue, Partition: e.Partition, Offset: offset, Code: e.Error, Detail: e.Detail}
 	}
 	for _, r := range e.Records {
 		result.Records = append(result.Records, &Record{
-			Queue: e.Queue, Partition: e.Partition, Offset: r.Offset, TransactionID: r.TransactionID,
+			Queue: e.Queue, Partition: e.Partition, PartitionID: e.PartitionID, Offset: r.Offset, TransactionID: r.TransactionID,
 			Data: r.Payload, Headers: r.Headers, CreatedAt: r.TS, ReplayOf: r.ReplayOf, ID: r.ID, TraceID: r.TraceID, ProducerSub: r.ProducerSub,
 		})
 	}

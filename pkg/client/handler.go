@@ -22,7 +22,7 @@ const (
 // Delivery is a message with its decoded payload.
 type Delivery[T any] struct {
 	*Message
-	// Value is the payload, decoded by encoding/json.
+	// Value is the payload, decoded by [Message.Decode].
 	Value T
 }
 
@@ -38,10 +38,11 @@ type Delivery[T any] struct {
 //
 // The context ends when the lease is lost, with the cause [ErrLeaseLost], and when the consumer is
 // cancelled. An error that is returned after that uses no retry. One after
-// [ConsumerConfig.HandlerTimeout] does.
+// [ConsumerConfig.HandlerTimeout] does. If the handler has used the context, nil then counts as an error
+// too, because it may have stopped early.
 //
-// A handler may acknowledge its message in a transaction. It then returns nil if the transaction
-// committed, and an error if it did not.
+// A handler that acknowledges its message itself must commit that before it returns. Otherwise nil
+// counts as the error [ErrNotCommitted].
 type Handler[T any] func(ctx context.Context, d *Delivery[T]) error
 
 // MessageHandler is a handler as [Middleware] sees it, before the payload is decoded.

@@ -15,13 +15,16 @@ import (
 //	another error  The handler is called again with one message at a time, to find the one that fails.
 //
 // For a single message, the result means the same as that of a [Handler]. A message that has failed before
-// comes alone, and a batch ends before a payload that does not decode. To acknowledge the batch in a
-// transaction, acknowledge its last message. Pauses and time slices act only between calls, so choose a
-// Batch that takes a few seconds at most.
+// comes alone, and a batch ends before a payload that does not decode. Pauses and time slices act only
+// between calls, so choose a Batch that takes a few seconds at most.
+//
+// A handler that acknowledges by itself should name every message that it has handled. If it fails, those
+// that its acks have passed without naming them become dead letters, except before the index of FailAt.
 type BatchHandler[T any] func(ctx context.Context, batch []*Delivery[T]) error
 
 // FailAt returns the error of a [BatchHandler] that has completed batch[:index] and failed on
-// batch[index]. The reason may come from [GiveUp] or [RetryAfter].
+// batch[index]. The reason may come from [GiveUp] or [RetryAfter]. Joined with other errors, it counts as
+// any other error, because those may belong to earlier messages.
 func FailAt(index int, reason error) error {
 	if reason == nil {
 		reason = errors.New("the handler failed")
@@ -38,6 +41,22 @@ type indexedError struct {
 func (f *indexedError) Unwrap() error { return f.error }
 
 func (f *indexedError) within(size int) bool { return f.index >= 0 && f.index < size }
+
+// soleIndex returns the result of FailAt in err, or nil if there is none or err has further causes.
+func soleIndex(err error) *indexedError {
+	switch e := err.(type) { //nolint:errorlint // It walks the tree itself.
+	case *indexedError:
+		return e
+	case interface{ Unwrap() error }:
+		return soleIndex(e.Unwrap())
+	case interface{ Unwrap() []error }:
+		// The consumer adds ErrHandlerTimeout to the handler's error.
+		if causes := e.Unwrap(); len(causes) == 1 || len(causes) == 2 && causes[0] == ErrHandlerTimeout { //nolint:errorlint // as above
+			return soleIndex(causes[len(causes)-1])
+		}
+	}
+	return nil
+}
 
 // handle decodes the messages and calls h.
 func (h BatchHandler[T]) handle(ctx context.Context, messages []Message) (err error) {

@@ -40,8 +40,9 @@ type KeyPut struct {
 	IfAbsent bool
 	// Expect writes only if the key has this version. A key that does not exist has version 0.
 	Expect *int64
-	// Required rolls back the whole request or transaction unless this write is applied.
-	Required bool
+	// Required rolls back the whole request or transaction unless this write is applied. That is the default for a write
+	// with a condition in a transaction with other operations, where Optional lets the rest commit without it.
+	Required, Optional bool
 }
 
 // KeyIncr adds to the number in a key. A missing key counts as 0.
@@ -54,16 +55,16 @@ type KeyIncr struct {
 	// TTL and Forever are as in [KeyPut], but apply only if the key is created.
 	TTL     time.Duration
 	Forever bool
-	// Required is as in [KeyPut].
-	Required bool
+	// Required and Optional are as in [KeyPut].
+	Required, Optional bool
 }
 
 // KeyDelete deletes a key.
 type KeyDelete struct {
 	Namespace, Key string
-	// Expect and Required are as in [KeyPut].
-	Expect   *int64
-	Required bool
+	// Expect, Required and Optional are as in [KeyPut].
+	Expect             *int64
+	Required, Optional bool
 }
 
 func (o KeyGet) members() (map[string]any, error) {
@@ -98,7 +99,9 @@ func (o KeyPut) members() (map[string]any, error) {
 		m["op"] = "putIfAbsent"
 	}
 	setIfGiven(m, "expect", o.Expect)
-	setIfGiven(m, "required", o.Required)
+	if err := setRequired(m, o.Required, o.Optional); err != nil {
+		return nil, err
+	}
 	if err := setLifetime(m, o.TTL, o.Forever); err != nil {
 		return nil, err
 	}
@@ -110,7 +113,9 @@ func (o KeyIncr) members() (map[string]any, error) {
 	setIfGiven(m, "delta", o.Delta)
 	setIfGiven(m, "min", o.Min)
 	setIfGiven(m, "max", o.Max)
-	setIfGiven(m, "required", o.Required)
+	if err := setRequired(m, o.Required, o.Optional); err != nil {
+		return nil, err
+	}
 	if err := setLifetime(m, o.TTL, o.Forever); err != nil {
 		return nil, err
 	}
@@ -120,7 +125,9 @@ func (o KeyIncr) members() (map[string]any, error) {
 func (o KeyDelete) members() (map[string]any, error) {
 	m := map[string]any{"op": "delete", "ns": o.Namespace, "key": o.Key}
 	setIfGiven(m, "expect", o.Expect)
-	setIfGiven(m, "required", o.Required)
+	if err := setRequired(m, o.Required, o.Optional); err != nil {
+		return nil, err
+	}
 	return m, checkUTF8(o.Key)
 }
 
@@ -130,6 +137,16 @@ func setIfGiven[T comparable](members map[string]any, name string, value T) {
 	if value != zero {
 		members[name] = value
 	}
+}
+
+func setRequired(members map[string]any, required, optional bool) error {
+	if required && optional {
+		return invalid("a write of a key cannot be both Required and Optional")
+	}
+	if required || optional {
+		members["required"] = required
+	}
+	return nil
 }
 
 func setLifetime(members map[string]any, ttl time.Duration, forever bool) error {

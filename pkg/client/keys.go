@@ -25,9 +25,9 @@ type Key struct {
 	Expired bool `json:"expired"`
 }
 
-// Decode decodes the key's value into value.
+// Decode decodes the key's value into value, like [Message.Decode].
 func (k Key) Decode(value any) error {
-	if err := json.Unmarshal(k.Value, value); err != nil {
+	if err := decodeJSON(k.Value, value); err != nil {
 		return fmt.Errorf("decode the value of key %q: %w", k.Key, err)
 	}
 	return nil

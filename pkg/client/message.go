@@ -69,9 +69,10 @@ type Message struct {
 	noOffset bool
 }
 
-// Decode decodes the payload into value.
+// Decode decodes the payload into value, like json.Unmarshal. But an interface gets an integer beyond 2^53 as a
+// json.Number, because a float64 would round it.
 func (m *Message) Decode(value any) error {
-	if err := json.Unmarshal(m.Data, value); err != nil {
+	if err := decodeJSON(m.Data, value); err != nil {
 		return fmt.Errorf("decode the payload: %w", err)
 	}
 	return nil

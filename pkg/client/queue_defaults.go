@@ -17,20 +17,16 @@ type QueueDefaults struct {
 	Source string `json:"source"`
 	// Installation has the installation's defaults, which apply to the options that the tenant's omit.
 	Installation QueueOptions `json:"installation"`
-	// Effective has every option as [Client.ReplaceQueueOptions] sets it if it is nil.
+	// Effective has every option as [Client.ReplaceQueueOptions] sets it in a new queue if it is nil.
 	Effective QueueOptions `json:"effective"`
 	// Warnings name the options that [Client.SetQueueDefaults] has stored and that have no effect.
 	Warnings []OptionWarning `json:"warnings"`
 }
 
-// RecommendedQueueOptions returns the defaults that suit most installations. A failed message is retried
-// for about a quarter of an hour, one that keeps crashing its consumer is given up, and a message that
-// every group has completed is deleted a week after its push.
+// RecommendedQueueOptions returns the defaults that suit most installations. A message that keeps crashing its
+// consumer is given up, and one that every group has completed is deleted a week after its push.
 func RecommendedQueueOptions() QueueOptions {
-	return QueueOptions{
-		RetryLimit: new(10), RetryDelay: new(2 * time.Second), RetryBackoff: new(2.0), MaxDeliveries: new(5),
-		RetentionEnabled: new(true), CompletedRetention: new(7 * 24 * time.Hour),
-	}
+	return QueueOptions{MaxDeliveries: new(5), RetentionEnabled: new(true), CompletedRetention: new(7 * 24 * time.Hour)}
 }
 
 // QueueDefaults returns the defaults that apply to the tenant.

@@ -46,13 +46,10 @@ type QueueOptions struct {
 	// The next failure gives it up.
 	RetryLimit *int
 	// RetryDelay is the option retryDelay.
-	// How long the partition waits after a failed ack, if retryDelayActive is true.
+	// How long the partition waits after a failed ack.
+	// 0 means not at all.
 	// In whole milliseconds.
 	RetryDelay *time.Duration
-	// RetryDelayActive is the option retryDelayActive.
-	// Turns retryDelay on.
-	// If you omit it, a retryDelay other than 1000 sets it.
-	RetryDelayActive *bool
 	// RetryBackoff is the option retryBackoff.
 	// Multiplies the delay for each further failure of the same message.
 	// Above 1, delays have 10 % jitter.
@@ -81,10 +78,6 @@ type QueueOptions struct {
 	// With this many messages pending, pushes are rejected with 429.
 	// The limit is soft, and 0 means none.
 	MaxSize *int
-	// MaxSizeActive is the option maxSizeActive.
-	// false keeps maxSize from taking effect.
-	// Responses have it only then.
-	MaxSizeActive *bool
 	// RetentionEnabled is the option retentionEnabled.
 	// Turns retentionSeconds and completedRetentionSeconds on.
 	RetentionEnabled *bool
@@ -111,14 +104,8 @@ type QueueOptions struct {
 	// Once it is on, only a request of its own switches it off.
 	EncryptionEnabled *bool
 	// Priority is the option priority.
-	// Has no effect and may be negative.
-	// Use fairnessWeights or separate queues instead.
+	// A pop by namespace or task takes from the queues with the highest priority first.
 	Priority *int
-	// TTL is the option ttl.
-	// Has no effect.
-	// Use retentionSeconds or maxWaitTimeSeconds instead.
-	// In whole seconds.
-	TTL *time.Duration
 	// PartitionIdle is the option partitionIdleSeconds.
 	// Removes an empty partition this long after its last use, but not within dedupWindowSeconds.
 	// 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS.
@@ -149,7 +136,6 @@ func (o *QueueOptions) fields() map[string]any {
 		"minPopWaitTime":            &durationOption{&o.MinPopWaitTime, time.Millisecond},
 		"retryLimit":                &o.RetryLimit,
 		"retryDelay":                &durationOption{&o.RetryDelay, time.Millisecond},
-		"retryDelayActive":          &o.RetryDelayActive,
 		"retryBackoff":              &o.RetryBackoff,
 		"retryMaxDelay":             &durationOption{&o.RetryMaxDelay, time.Millisecond},
 		"maxDeliveries":             &o.MaxDeliveries,
@@ -157,14 +143,12 @@ func (o *QueueOptions) fields() map[string]any {
 		"deadLetterQueue":           &o.DeadLetterQueue,
 		"dlqAfterMaxRetries":        &o.DLQAfterMaxRetries,
 		"maxSize":                   &o.MaxSize,
-		"maxSizeActive":             &o.MaxSizeActive,
 		"retentionEnabled":          &o.RetentionEnabled,
 		"retentionSeconds":          &durationOption{&o.Retention, time.Second},
 		"completedRetentionSeconds": &durationOption{&o.CompletedRetention, time.Second},
 		"maxWaitTimeSeconds":        &durationOption{&o.MaxWaitTime, time.Second},
 		"encryptionEnabled":         &o.EncryptionEnabled,
 		"priority":                  &o.Priority,
-		"ttl":                       &durationOption{&o.TTL, time.Second},
 		"partitionIdleSeconds":      &durationOption{&o.PartitionIdle, time.Second},
 		"fairnessSeparator":         &o.FairnessSeparator,
 		"fairnessWeights":           &o.FairnessWeights,

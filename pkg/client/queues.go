@@ -95,7 +95,8 @@ func (c *Client) SQSDefinition(ctx context.Context, queue string) (SQSDefinition
 }
 
 // SetSQSDefinition makes a queue an SQS queue, as CreateQueue does, or replaces its attributes and tags. An attribute
-// that is omitted returns to its default, except MessageRetentionPeriod and the DelaySeconds of a FIFO queue.
+// that is empty returns to its default. So does an omitted one, except the retention period, the redrive policies,
+// and the delay and deduplication of a FIFO queue.
 func (c *Client) SetSQSDefinition(ctx context.Context, queue string, d SQSDefinition) (SQSDefinition, error) {
 	return callFor[SQSDefinition](ctx, c, Request{Method: http.MethodPut, Path: Path(queuePath+"/sqs", queue), Body: d, Idempotent: true})
 }
@@ -130,8 +131,8 @@ func (c *Client) ConfigureQueue(ctx context.Context, name string, options QueueO
 	return c.configureQueue(ctx, name, "merge", options)
 }
 
-// ReplaceQueueOptions sets the options that are not nil, and returns all others to their defaults,
-// including the labels, but not those that SQS has set in an SQS queue. It creates the queue if needed.
+// ReplaceQueueOptions sets the options that are not nil, and returns the others to their defaults, including the labels.
+// That never starts or shortens a retention, nor ends a protection such as halting, unless [QueueOptions.Reset] names the option.
 func (c *Client) ReplaceQueueOptions(ctx context.Context, name string, options QueueOptions) (Configured, error) {
 	return c.configureQueue(ctx, name, "replace", options)
 }

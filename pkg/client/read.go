@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,9 @@ type ReadOptions struct {
 	From    time.Time
 	FromEnd bool
 	Offset  *int64
+	// PartitionID is that of the [Record] from which Offset was taken. If that partition was removed since,
+	// the read starts at the first message of its successor.
+	PartitionID string
 	// Follow waits for new messages and new partitions until the context ends, and outlives outages.
 	Follow bool
 	// CaughtUp is called with Follow whenever the messages found so far have been delivered.
@@ -46,6 +50,8 @@ func (o ReadOptions) check(queue string) error {
 		return invalid("set only one of From, FromEnd and Offset")
 	case o.Offset != nil && (o.Partition == "" || *o.Offset < 0):
 		return invalid("an offset needs a partition, and must not be negative")
+	case o.PartitionID != "" && o.Offset == nil:
+		return invalid("a partition id needs an offset")
 	case o.FromEnd && !o.Follow:
 		return invalid("a read from the end finds nothing without Follow")
 	}
@@ -115,7 +121,7 @@ func (r *reader) run(ctx context.Context) error {
 }
 
 func (r *reader) readPartition(ctx context.Context) error {
-	p := &position{name: r.options.Partition, notBefore: r.options.From}
+	p := &position{name: r.options.Partition, id: r.options.PartitionID, notBefore: r.options.From}
 	if r.options.Offset != nil {
 		p.next = *r.options.Offset
 	}
@@ -123,7 +129,6 @@ func (r *reader) readPartition(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.end = bounds.HighWatermark
 	switch {
 	case r.options.Offset != nil && errors.Is(bounds.Err, ErrOffsetOutOfRange):
 		return bounds.Err
@@ -143,19 +148,29 @@ func (r *reader) readPartition(ctx context.Context) error {
 		if bounds, err = r.bounds(ctx, p, readWait); err != nil {
 			return err
 		}
-		if p.end = bounds.HighWatermark; errors.Is(bounds.Err, ErrOffsetOutOfRange) {
+		if errors.Is(bounds.Err, ErrOffsetOutOfRange) {
 			p.next = bounds.LogStart
 		}
 	}
 }
 
-// bounds returns the watermarks of a partition, after waiting for a message at its next offset.
+// bounds returns the watermarks of a partition, after waiting for a message at its next offset. It updates the
+// position's end, and moves it to the successor of a partition that was removed.
 func (r *reader) bounds(ctx context.Context, p *position, wait time.Duration) (FetchResult, error) {
-	results, err := r.fetch(ctx, wait, []FetchEntry{{Queue: r.queue, Partition: p.name, Offset: p.next, MaxBytes: 1}})
+	results, err := r.fetch(ctx, wait, []FetchEntry{r.entry(p, p.next, 1)})
 	if err != nil {
 		return FetchResult{}, err
 	}
-	return results[0], nil
+	result := results[0]
+	if errors.Is(result.Err, ErrPartitionReplaced) {
+		p.id, p.next = "", result.LogStart
+	}
+	p.id, p.end = cmp.Or(result.PartitionID, p.id), result.HighWatermark
+	return result, nil
+}
+
+func (r *reader) entry(p *position, offset int64, maxBytes int) FetchEntry {
+	return FetchEntry{Queue: r.queue, Partition: p.name, PartitionID: p.id, Offset: offset, MaxBytes: maxBytes}
 }
 
 func (r *reader) readQueue(ctx context.Context) error {
@@ -174,7 +189,7 @@ func (r *reader) followQueue(ctx context.Context) error {
 	var since time.Time
 	if r.options.FromEnd {
 		_, err := r.listRecent(ctx, func(p ChangedPartition) {
-			r.positions[p.Name] = position{name: p.Name, next: p.LastOffset + 1, end: p.LastOffset + 1, lastWriteAt: p.LastWriteAt}
+			r.positions[p.Name] = position{name: p.Name, id: p.ID, next: p.LastOffset + 1, end: p.LastOffset + 1, lastWriteAt: p.LastWriteAt}
 		})
 		if err != nil {
 			return err
@@ -270,7 +285,7 @@ func (r *reader) locate(ctx context.Context, partitions []ChangedPartition) ([]*
 		p, known := r.positions[listed.Name]
 		end := listed.LastOffset + 1
 		// Offsets start at 0 again in a partition that was deleted and created anew.
-		if !known || end < p.next {
+		if !known || listed.ID != p.id || end < p.next {
 			p = position{name: listed.Name, next: listed.LogStart, notBefore: r.floor}
 			if listed.LastWriteAt.Before(r.floor.Add(-writeTimeLag)) {
 				p.next = end

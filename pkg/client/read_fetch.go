@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -38,7 +39,7 @@ func (r *reader) seek(ctx context.Context, positions []*position) error {
 		}
 		entries := make([]FetchEntry, len(searches))
 		for i, s := range searches {
-			entries[i] = FetchEntry{Queue: r.queue, Partition: s.name, Offset: s.next + (s.high-s.next)/2, MaxBytes: 1}
+			entries[i] = r.entry(s.position, s.next+(s.high-s.next)/2, 1)
 		}
 		results, err := r.fetch(ctx, 0, entries)
 		if err != nil {
@@ -85,7 +86,7 @@ func (r *reader) drain(ctx context.Context, positions []*position) error {
 func (r *reader) deliverNext(ctx context.Context, positions []*position) (advanced bool, err error) {
 	entries := make([]FetchEntry, len(positions))
 	for i, p := range positions {
-		entries[i] = FetchEntry{Queue: r.queue, Partition: p.name, Offset: p.next, MaxBytes: readBytes / len(positions)}
+		entries[i] = r.entry(p, p.next, readBytes/len(positions))
 	}
 	results, err := r.fetch(ctx, 0, entries)
 	if err != nil {
@@ -97,7 +98,7 @@ func (r *reader) deliverNext(ctx context.Context, positions []*position) (advanc
 		before := *p
 		records = r.take(records, p, results[i])
 		advanced = advanced || *p != before
-		if err := results[i].Err; err != nil && !errors.Is(err, ErrOffsetOutOfRange) {
+		if err := results[i].Err; err != nil && !errors.Is(err, ErrOffsetOutOfRange) && !errors.Is(err, ErrPartitionReplaced) {
 			unreadable = err
 		}
 	}
@@ -113,6 +114,10 @@ func (r *reader) deliverNext(ctx context.Context, positions []*position) (advanc
 
 // take appends the wanted records of a result, and advances the position past them.
 func (r *reader) take(records []*Record, p *position, result FetchResult) []*Record {
+	if errors.Is(result.Err, ErrPartitionReplaced) {
+		p.end = p.next // a reader that follows finds the successor next
+		return records
+	}
 	// Retention raises the start, and the end drops if the partition was deleted.
 	p.next, p.end = max(p.next, result.LogStart), min(p.end, result.HighWatermark)
 	for _, record := range result.Records {
@@ -123,7 +128,7 @@ func (r *reader) take(records []*Record, p *position, result FetchResult) []*Rec
 			p.next = max(p.next, p.end) // the broker has left out replays for one group
 			break
 		}
-		p.next, record.PartitionID = record.Offset+1, p.id
+		p.next, record.PartitionID = record.Offset+1, cmp.Or(record.PartitionID, p.id)
 		if !record.CreatedAt.Before(p.notBefore) {
 			records = append(records, record)
 		}

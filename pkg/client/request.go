@@ -83,7 +83,7 @@ func (c *Client) do(ctx context.Context, r Request, out any) error {
 		*raw = response
 		return nil
 	}
-	if err := json.Unmarshal(response, out); err != nil {
+	if err := decodeJSON(response, out); err != nil {
 		return fmt.Errorf("decode the response to %s %s: %w", r.Method, r.Path, err)
 	}
 	return nil

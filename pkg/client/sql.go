@@ -85,27 +85,29 @@ func (c *Client) SendTxAfter(ctx context.Context, tx Tx, delay time.Duration, me
 // commits. Call it first: it checks the lease and locks the cursor, so the commit counts even if the
 // lease expires meanwhile. The error matches [ErrLeaseLost] if the lease has already ended.
 //
-// A [Handler] that calls AckTx ends its transaction before it returns, and returns nil only if that committed.
+// A [Handler] that calls AckTx commits before it returns. Otherwise its message fails with [ErrNotCommitted].
 func (c *Client) AckTx(ctx context.Context, tx Tx, m *Message) error {
 	if m == nil || m.LeaseID == "" {
 		return invalid("AckTx needs a message that was popped with a lease")
 	}
-	// It returns the id of its transaction, or does nothing if that of the handler before has not committed.
-	const query = `SELECT CASE WHEN pg_xact_status(NULLIF($5::text, '')::xid8) <> 'committed' THEN ''
-		ELSE queen.ack($1::text::uuid, $2::text, $3::text, $4::bigint)::text || pg_current_xact_id() END`
-	earlier := m.claim.earlierSQLAck()
-	xid, err := tx.call(ctx, query, m.PartitionID, m.Group, m.LeaseID, m.Offset, earlier.xid)
-	if err == nil && xid == "" && earlier.xid != "" {
-		m.claim.claim.log.ErrorContext(ctx, notCommitted, "partitionId", m.PartitionID, "offset", earlier.offset)
-		xid, err = tx.call(ctx, query, m.PartitionID, m.Group, m.LeaseID, m.Offset, "")
+	// An ack would also complete an earlier message whose own ack was rolled back. The setting names the last ack of
+	// this transaction that still stands. If that is not the earlier one, the query does nothing and returns "".
+	const query = `SELECT CASE WHEN $5::text NOT IN ('', COALESCE(current_setting('queen.last_ack', true), '')) THEN ''
+		ELSE queen.ack($1::text::uuid, $2::text, $3::text, $4::bigint)::text || set_config('queen.last_ack', $6::text, true) END`
+	earlier, name := m.claim.expectAck(), ""
+	if earlier != nil {
+		name = earlier.ID
+	}
+	done, err := tx.call(ctx, query, m.PartitionID, m.Group, m.LeaseID, m.Offset, name, m.ID)
+	if err == nil && done == "" && earlier != nil {
+		if err = c.requireCommitted(ctx, earlier); err == nil {
+			_, err = tx.call(ctx, query, m.PartitionID, m.Group, m.LeaseID, m.Offset, "", m.ID)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("queen.ack: %w", err)
 	}
-	if p := m.claim.claim; p != nil {
-		p.lastSQLAck.Store(&sqlAck{m.claim.index, m.Offset, xid})
-	}
-	m.claim.noteOwnAck(m.Ack(AckCompleted), false)
+	m.claim.noteSQLAck(earlier)
 	return nil
 }
 

@@ -86,7 +86,8 @@ func (e *RollbackError) Is(target error) bool {
 }
 
 // Commit applies the transaction at most once. A [*RollbackError] means that nothing was applied.
-// A [Handler] may acknowledge its message in a transaction, and return the error of Commit.
+// A [Handler] may acknowledge its message in a transaction, and return the error of Commit. Without
+// a commit, the message fails even if the handler returns nil.
 // An ack also completes the earlier messages of its partition, so commit those first: a transaction
 // whose message is already completed is rolled back.
 //
@@ -100,7 +101,16 @@ func (c *Client) Commit(ctx context.Context, t Transaction) (TransactionResult, 
 		return TransactionResult{}, err
 	}
 	for _, ack := range t.Acks {
-		ack.claim.noteOwnAck(ack, false)
+		if ack.Status != "" && ack.Status != AckCompleted {
+			continue
+		}
+		// The ack would also complete an earlier message whose own transaction was rolled back.
+		earlier := ack.claim.expectAck()
+		if earlier != nil && !slices.ContainsFunc(t.Acks, func(a Ack) bool { return a.claim == earlier.claim }) {
+			if err := c.requireCommitted(ctx, earlier); err != nil {
+				return TransactionResult{}, err
+			}
+		}
 	}
 	began := time.Now()
 	request := Request{Method: http.MethodPost, Path: "/api/v1/transaction", Body: body}

@@ -8,7 +8,8 @@ import (
 // WebhookOptions are the optional settings of a webhook. A nil field has the broker's default, so
 // RetryLimit: new(0) means no retry. Their JSON has the names and units of the API.
 type WebhookOptions struct {
-	// SubscriptionMode is "new" (the default) or "all". An existing group keeps its position.
+	// SubscriptionMode says whether a new webhook gets the messages that its queue already has: "all" or "new".
+	// It is required if there are any. An existing group keeps its position.
 	SubscriptionMode *string `json:"subscriptionMode,omitempty"`
 	// Timeout limits a whole request. The default is 30 seconds, and the maximum 15 minutes.
 	Timeout *time.Duration `json:"-"`

@@ -133,6 +133,10 @@ def fill(tx: queenmq.Transaction, step: Step, message: Message) -> None:
         tx.push(step["queue"], **item)
 
 
+def chosen(given: Message | list[Message], step: Step) -> Message:
+    return given[-1 - int(step["back"])] if isinstance(given, list) else given
+
+
 def take(queen: Queen, step: Step, message: Any = None, open_: Any = None) -> None:
     """Takes a step that has a result."""
     try:
@@ -150,14 +154,16 @@ def take(queen: Queen, step: Step, message: Any = None, open_: Any = None) -> No
         elif step["op"] == "begin":
             import psycopg
 
-            open_.connection = psycopg.connect(SETTINGS["database"])
-            open_.callback(open_.connection.close)
+            if not hasattr(open_, "connection"):
+                open_.connection = psycopg.connect(SETTINGS["database"])
+                open_.callback(open_.connection.close)
+            open_.connection.execute("SAVEPOINT begun")
             queen.ack_tx(open_.connection, message)
             open_.connection.execute(INSERT.format("%s"), [message.text])
             queen.send_tx(open_.connection, step["queue"], message.data)
             result = "begun"
         else:
-            open_.connection.commit()
+            open_.connection.execute(step.get("sql", "COMMIT"))
             result = "committed"
     except Exception as error:
         result = error
@@ -170,12 +176,14 @@ def handle(queen: Queen, stubborn: bool, given: Message | list[Message]) -> None
     with ExitStack() as open_:
         open_.callback(inboxes.pop, call)
         while True:
-            if not stubborn:
+            if message.data == "quits" and message.cancelled.is_set():
+                return
+            if not stubborn and message.data != "quits":
                 report_cancellation(call, message)
             with suppress(queue.Empty):
                 if not goes_on(step := inbox.get(timeout=0.05)):
                     return
-                take(queen, step, message, open_)
+                take(queen, step, chosen(given, step), open_)
 
 
 async def take_async(queen: AsyncQueen, step: Step, message: Any = None, open_: Any = None) -> None:
@@ -194,15 +202,16 @@ async def take_async(queen: AsyncQueen, step: Step, message: Any = None, open_: 
         elif step["op"] == "begin":
             import asyncpg
 
-            open_.connection = await asyncpg.connect(SETTINGS["database"])
-            open_.push_async_callback(open_.connection.close)
-            await open_.connection.execute("BEGIN")
+            if not hasattr(open_, "connection"):
+                open_.connection = await asyncpg.connect(SETTINGS["database"])
+                open_.push_async_callback(open_.connection.close)
+            await open_.connection.execute("BEGIN; SAVEPOINT begun")
             await queen.ack_tx(open_.connection, message)
             await open_.connection.execute(INSERT.format("$1"), message.text)
             await queen.send_tx(open_.connection, step["queue"], message.data)
             result = "begun"
         else:
-            await open_.connection.execute("COMMIT")
+            await open_.connection.execute(step.get("sql", "COMMIT"))
             result = "committed"
     except Exception as error:
         result = error
@@ -221,11 +230,13 @@ async def handle_async(queen: AsyncQueen, stubborn: bool, given: Message | list[
             except asyncio.CancelledError:
                 if stubborn and running:
                     continue
+                if message.data == "quits":
+                    return
                 report_cancellation(call, message)
                 raise
             if not goes_on(step):
                 return
-            await take_async(queen, step, message, open_)
+            await take_async(queen, step, chosen(given, step), open_)
 
 
 def start(push: Callable[[Step], object]) -> None:

@@ -1,11 +1,12 @@
 import asyncio
 import pickle
 import re
+from decimal import Decimal
 from pathlib import Path
 
 import pytest
 
-from queenmq import GiveUp, InvalidInputError, RetryAfter
+from queenmq import GiveUp, InvalidInputError, RawJson, RetryAfter
 from queenmq.testing import AsyncRecorder, Recorder, run_handler, run_handler_async
 
 ROOT = Path(__file__).parent.parent
@@ -80,3 +81,12 @@ def test_async_forms():
 def test_the_readme_has_every_example_unchanged():
     blocks = re.findall(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
     assert [path.name for path in (ROOT / "examples").glob("*.py") if path.read_text() not in blocks] == []
+
+
+def test_a_number_is_a_decimal_only_if_a_float_would_lose_digits() -> None:
+    got: list[object] = []
+    text = (
+        "[19.99,0.30000000000000004,0.10000000000000001,1.500000000000000000,1234567890123456.789,9007199254740993.0]"
+    )
+    run_handler(lambda message: got.extend(message.data), [{"data": RawJson(text)}])
+    assert got == [19.99, 0.1 + 0.2, 0.1, 1.5, Decimal("1234567890123456.789"), Decimal(9007199254740993)]

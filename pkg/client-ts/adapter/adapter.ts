@@ -24,6 +24,8 @@ interface Step {
   error?: string;
   delayMs: number;
   queue: string;
+  sql?: string;
+  back: number;
   items?: { partition: string; text: string; transactionId?: string; headers?: Record<string, string> }[];
 }
 
@@ -70,8 +72,8 @@ async function take(step: Step, message: Message, database: () => Promise<Client
     return responseLost ? "response lost" : "committed";
   }
   const client = await database();
-  if (step.op === "commit") return client.query("COMMIT").then(() => "committed");
-  await client.query("BEGIN");
+  if (step.op === "commit") return client.query(step.sql ?? "COMMIT").then(() => "committed");
+  await client.query("BEGIN; SAVEPOINT begun");
   await queen.ackTx(client, message);
   await client.query("INSERT INTO effects (payload) VALUES ($1)", [message.text]);
   await queen.sendTx(client, step.queue, message.data);
@@ -92,6 +94,7 @@ async function handle(messages: Message[], signal: AbortSignal | undefined): Pro
     for (;;) {
       const [step] = (await once(steps, id, { signal }).catch((error: unknown) => {
         write({ id, kind: "cancelled", result: describe(signal?.reason) });
+        if (messages[0]!.data === "quits") return [{ op: "return" }];
         throw error;
       })) as [Step];
       if (step.op === "return") return;
@@ -100,7 +103,9 @@ async function handle(messages: Message[], signal: AbortSignal | undefined): Pro
       if (step.op === "panic") throw step.error;
       if (step.op === "retryAfter") throw new RetryAfter(step.delayMs, step.error);
       if (step.op === "giveUp") throw new GiveUp(step.error);
-      const result = await take(step, messages.at(-1)!, async () => (client ??= await connect())).catch(describe);
+      const result = await take(step, messages.at(-1 - step.back)!, async () => (client ??= await connect())).catch(
+        describe,
+      );
       write({ id, kind: "result", result });
     }
   } finally {

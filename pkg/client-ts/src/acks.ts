@@ -1,6 +1,6 @@
 import { describe, UnavailableError } from "./errors.js";
 import type { Lease } from "./lease.js";
-import type { Ack } from "./message.js";
+import type { Ack, Popped } from "./message.js";
 import type { Settings } from "./settings.js";
 import { checkResults, path, retryWait, type Transport } from "./transport.js";
 import { type Flag, now, Semaphore, sleep } from "./wait.js";
@@ -12,15 +12,11 @@ const OPTIONS_TIMEOUT_MS = 10_000;
 /** After an error it asks again before a message has used its retries. */
 const OPTIONS_RETRY_MS = 500;
 
-export const NOT_COMMITTED =
-  "a handler returned although its SQL transaction had not committed; returning completes its message anyway";
-
 interface AckResult {
   success: boolean;
   code?: string;
   error?: string;
   detail?: string;
-  noop?: boolean;
   halted?: boolean;
   dlq?: boolean;
 }
@@ -37,10 +33,15 @@ export class AckWriter {
     private readonly abort: Flag,
   ) {}
 
-  /** Repeats acks that fail for a temporary reason until their lease expires, when their messages return anyway. */
-  async write(lease: Lease, acks: Ack[]): Promise<void> {
-    if (this.settings.defersToQueue && acks.some((ack) => ack.status === "failed") && (await this.#queueHasDelay())) {
-      for (const ack of acks) if (ack.status === "failed") delete ack.delayMs;
+  /**
+   * Repeats acks that fail for a temporary reason until their lease expires, when their messages return anyway.
+   * Failures of messages that the group has passed need no lease, and are repeated for as long as a new one would last.
+   */
+  async write(lease: Lease | undefined, acks: Ack[]): Promise<void> {
+    const began = now();
+    const failed = acks.filter((ack) => ack.status === "failed");
+    if (lease && this.settings.defersToQueue && failed.length > 0 && (await this.#queueHasDelay())) {
+      for (const ack of failed) delete ack.delayMs;
     }
     for (let failures = 1; acks.length > 0; failures++) {
       let failure: unknown;
@@ -52,9 +53,10 @@ export class AckWriter {
         if (!(error instanceof UnavailableError)) throw error;
         failure = error;
       }
-      if (now() > lease.expires || this.abort.isSet) {
+      if (now() > (lease?.expires ?? began + this.settings.leaseMs) || this.abort.isSet) {
         const values = { acks: acks.length, error: describe(failure ?? "the database failed") };
-        return this.settings.log("warn", "acks were not written, so their messages may be delivered again", values);
+        const effect = lease ? "may be delivered again" : "may count as completed";
+        return this.settings.log("warn", `acks were not written, so their messages ${effect}`, values);
       }
       await sleep(retryWait(failures, failure), this.abort);
     }
@@ -73,20 +75,30 @@ export class AckWriter {
     }
   }
 
+  /** Reports whether the group has passed a message. Only the cursor shows a rollback to a savepoint. */
+  async hasPassed({ consumerGroup, partition, offset }: Popped): Promise<boolean> {
+    const { json } = await this.transport.send<{ state: string }>({
+      method: "POST",
+      path: path`/api/v1/consumer-groups/${consumerGroup}/queues/${this.settings.queue}/wait`,
+      body: JSON.stringify({ partition, offset, timeout: 0 }),
+      idempotent: true,
+      attempts: 2,
+      abort: this.abort,
+    });
+    return json.state === "completed" || json.state === "skipped";
+  }
+
   /** A rejected ack also has the status 200. */
-  #mustRepeat(lease: Lease, { partitionId, transactionId, offset, status }: Ack, result: AckResult): boolean {
+  #mustRepeat(lease: Lease | undefined, { partitionId, transactionId, offset }: Ack, result: AckResult): boolean {
     if (result.halted || result.dlq) {
       const text = result.halted ? "a partition has halted" : "a message has become a dead letter";
       this.settings.log("error", text, { transactionId, offset });
-    }
-    if (result.success && !result.noop && status === "completed" && lease.sqlAcks.get(partitionId)?.offset === offset) {
-      this.settings.log("error", NOT_COMMITTED, { partitionId, offset });
     }
     if (result.success) return false;
     // Earlier releases send no code, and give a failure of the database a detail.
     if (result.code ? result.code === "unavailable" : result.detail) return true;
     // Before the expiry, the usual cause is a handler's own ack, or a repeat after a lost response.
-    if (now() > lease.expires && !lease.reportedLate) {
+    if (lease && now() > lease.expires && !lease.reportedLate) {
       lease.reportedLate = true;
       this.settings.log("warn", "an ack came too late, so its message may be delivered again", { partitionId, offset });
     }
@@ -101,7 +113,7 @@ export class AckWriter {
   async #askQueue(known: Promise<boolean>): Promise<boolean> {
     this.#askAt = Infinity;
     try {
-      const { json } = await this.transport.send<{ options: { retryDelayActive?: boolean } }>({
+      const { json } = await this.transport.send<{ options: { retryDelay: number } }>({
         method: "GET",
         path: path`/api/v1/resources/queues/${this.settings.queue}`,
         query: { includePartitions: false },
@@ -111,7 +123,7 @@ export class AckWriter {
         abort: this.abort,
       });
       this.#askAt = now() + OPTIONS_TTL_MS;
-      return json.options.retryDelayActive === true;
+      return json.options.retryDelay > 0;
     } catch {
       this.#askAt = now() + OPTIONS_RETRY_MS;
       return known;

@@ -6,6 +6,7 @@ export interface HandlerContext {
   /**
    * Aborts when the work should end: with a `LeaseLostError` when another consumer may have the message, with a
    * `HandlerTimeoutError`, and after the `timeout` of a stop. Only after `handlerTimeout` does an error use a retry.
+   * Returning after the abort counts as an error too, unless the handler has never read this property.
    */
   readonly signal: AbortSignal;
 }
@@ -24,6 +25,9 @@ export class Call {
   reason: Error | undefined;
   /** The handler has sent an ack itself. */
   ownAck = false;
+  /** The handler has tried to complete the messages before `expected`, and at its last try those before `tried`. */
+  expected = 0;
+  tried = 0;
   /** The number of warnings that the call takes long. */
   warnings = 0;
   /** The call has ended although its handler has not returned. */
@@ -67,7 +71,8 @@ export class Call {
     const failure = await new Promise<Failure>((resolve) => {
       this.#end = resolve;
       handler().then(
-        () => resolve(undefined),
+        // A handler that has taken its signal may have returned early because of it.
+        () => resolve(this.reason && this.#controller ? { thrown: this.reason } : undefined),
         (thrown: unknown) => resolve({ thrown }),
       );
     });

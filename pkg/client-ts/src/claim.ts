@@ -1,15 +1,20 @@
 // The messages of one partition under one lease, and the acks that follow from their handlers' results.
 
-import { NOT_COMMITTED } from "./acks.js";
+import type { AckWriter } from "./acks.js";
 import { Call, type Failure } from "./call.js";
-import { HandlerTimeoutError, LeaseLostError } from "./errors.js";
+import { HandlerTimeoutError, LeaseLostError, QueenError } from "./errors.js";
 import { asHandler } from "./handling.js";
+import { decode } from "./json.js";
 import type { Lease } from "./lease.js";
 import { type Ack, ackOf, attemptOf, Delivered, type Message, type Popped, type Source } from "./message.js";
-import { GiveUp, outcomeOf, RetryAfter, Unprocessable, validated } from "./outcome.js";
+import { GiveUp, type Outcome, outcomeOf, RetryAfter, Unprocessable, validated } from "./outcome.js";
 import type { Settings } from "./settings.js";
 import { inSpan } from "./tracing.js";
 import { endOfLongTurn, Flag, now } from "./wait.js";
+
+const NOT_COMMITTED = "the handler's own ack has not committed: its transaction was rolled back or is still open";
+const UNKNOWN = "the broker did not say whether the handler's own ack has committed";
+const PASSED = "a handler failed, so messages that may have been passed without their own ack are reported as failed";
 
 export class Claim implements Source {
   readonly lost = new Flag();
@@ -22,6 +27,11 @@ export class Claim implements Source {
   #reported = 0;
   /** Handlers have completed the messages before this index themselves. */
   #committed = 0;
+  /** The messages that a committed ack of a handler has named, and those of its latest SQL transaction. */
+  readonly #named = new Set<Popped>();
+  #inSql: Popped[] = [];
+  /** The end and the error of the failed call that reaches furthest. */
+  #failed = { end: 0, error: "" };
   /** A handler has sent an ack itself. */
   #ownAck = false;
   /** A batch has failed, so its handler gets one message at a time. */
@@ -29,6 +39,7 @@ export class Claim implements Source {
 
   constructor(
     private readonly settings: Settings,
+    private readonly acks: AckWriter,
     readonly lease: Lease,
     readonly messages: [Popped, ...Popped[]],
   ) {}
@@ -62,25 +73,40 @@ export class Claim implements Source {
   }
 
   noteOwnAck(popped: Popped, committed: boolean): void {
+    this.#inSql = [];
+    if (committed) this.#named.add(popped);
+    this.#record(popped, committed);
+  }
+
+  noteSqlAck(popped: Popped, earlier: Popped | undefined): void {
+    if (earlier !== this.#inSql.at(-1)) this.#inSql = [];
+    this.#inSql.push(popped);
+    this.#record(popped, false);
+  }
+
+  #record(popped: Popped, committed: boolean): void {
     this.#ownAck = true;
     if (this.call) this.call.ownAck = true;
     if (committed) this.#committed = Math.max(this.#committed, this.messages.indexOf(popped) + 1);
   }
 
-  /** The next ack finds out whether this one has committed: a handler's here, or the consumer's in `AckWriter`. */
-  async ackInSql(popped: Popped, run: (earlier: string | null) => Promise<string>): Promise<void> {
-    const { partitionId, offset } = popped;
-    const earlier = this.lease.sqlAcks.get(partitionId);
-    let xid = await run(
-      earlier && earlier.offset <= (this.messages[this.#completed - 1]?.offset ?? -1) ? earlier.xid : null,
-    );
-    if (!xid) {
-      this.settings.log("error", NOT_COMMITTED, { partitionId, offset: earlier?.offset });
-      this.lease.sqlAcks.delete(partitionId);
-      xid = await run(null);
-    }
-    this.lease.sqlAcks.set(partitionId, { offset, xid });
-    this.noteOwnAck(popped, false);
+  expectAck(popped: Popped): Popped | undefined {
+    const { call } = this;
+    const end = this.messages.indexOf(popped) + 1;
+    if (!call || end <= call.first) return undefined;
+    const { tried } = call;
+    [call.expected, call.tried] = [Math.max(call.expected, end), end];
+    return tried < end && tried > this.#committed ? this.messages[tried - 1] : undefined;
+  }
+
+  async requireCommitted(popped: Popped): Promise<void> {
+    const passed = await this.acks.hasPassed(popped).catch((cause: unknown) => {
+      throw new RetryAfter(0, UNKNOWN, { cause });
+    });
+    if (!passed) throw new QueenError(NOT_COMMITTED, { code: "not_committed" });
+    // That proves the commit of its own ack only if no other ack has followed that.
+    if (popped === this.#inSql.at(-1)) for (const each of this.#inSql.splice(0)) this.#named.add(each);
+    this.#record(popped, true);
   }
 
   /** Ends a claim whose lease has ended. A handler's own ack may be the cause, so that handler is not aborted. */
@@ -112,13 +138,24 @@ export class Claim implements Source {
     while (this.#completed < this.messages.length) {
       for (let turn; (turn = endOfLongTurn());) await turn;
       const first = this.#completed;
-      if (!this.mayBegin || mustYield(began, first)) return this.#afterProgress(this.#ack(first, "retry"));
+      if (!this.mayBegin || mustYield(began, first)) return this.#endWith();
       // A message that has failed before would probably fail its batch again.
       const together = this.settings.batches && !this.#singly && attemptOf(this.messages[first]!) === 1;
       const call = (this.call = new Call(first, together ? this.messages.length : first + 1));
-      const failure = await call.run(() => asHandler(this, () => this.#invoke(call)), this.settings.handlerTimeout);
+      const result = await call.run(() => asHandler(this, () => this.#invoke(call)), this.settings.handlerTimeout);
+      const unconfirmed = call.expected > this.#committed && !call.abandoned ? await this.#confirm(call) : undefined;
+      const failure = result ?? unconfirmed;
       this.call = undefined;
+      // If the ack of a later message has committed, a failure of the first would make a dead letter.
+      if (!result && unconfirmed?.thrown instanceof RetryAfter && call.expected - 1 > first) {
+        this.settings.log("warn", `a batch waits for its lease to end, because ${UNKNOWN}`, {
+          partition: this.messages[0].partition,
+        });
+        return this.#afterProgress();
+      }
       const acks = this.#settle(call, failure);
+      const passed = this.#passed(result ? first : call.end);
+      if (passed.length > 0) await this.acks.write(undefined, passed);
       if (acks) return acks;
       // What is handed back now would return as a batch, and fail again.
       if (failure) began = now();
@@ -128,12 +165,41 @@ export class Claim implements Source {
     return this.messages.map((popped) => ackOf(popped, "completed"));
   }
 
+  /** Returns a failure unless the handler's own acks have committed. */
+  async #confirm(call: Call): Promise<Failure> {
+    try {
+      await this.requireCommitted(this.messages[call.expected - 1]!);
+      return undefined;
+    } catch (thrown) {
+      // The last SQL ack may have committed although a later one was refused.
+      const last = this.messages.indexOf(this.#inSql.at(-1)!);
+      if (last >= this.#committed && last < call.expected - 1) {
+        await this.requireCommitted(this.messages[last]!).catch(() => {});
+      }
+      return { thrown };
+    }
+  }
+
+  /**
+   * Returns failures for the messages from `first` on that handlers' acks have passed without naming them. They cannot
+   * come again, so the broker makes them dead letters.
+   */
+  #passed(first: number): Ack[] {
+    const { error } = this.#failed;
+    const passed = this.messages.slice(first, this.#committed).filter((popped) => !this.#named.has(popped));
+    if (passed.length > 0) {
+      const values = { partition: this.messages[0].partition, messages: passed.length, error };
+      this.settings.log("warn", PASSED, values);
+    }
+    return passed.map((popped) => ({ ...ackOf(popped, "failed"), error }));
+  }
+
   async #invoke(call: Call): Promise<void> {
     const { validate, handle } = this.settings;
     const messages: Message[] = [];
     for (const popped of this.messages.slice(call.first, call.end)) {
       // The call that failed may have changed the payloads.
-      let data: unknown = this.#singly ? JSON.parse(this.textOf(popped)) : popped.data;
+      let data: unknown = this.#singly ? decode(this.textOf(popped)) : popped.data;
       try {
         if (validate) data = await validated(data, validate);
       } catch (error) {
@@ -155,32 +221,44 @@ export class Claim implements Source {
     const popped = this.messages[call.first]!;
     const where = { partition: popped.partition, offset: popped.offset, attempt: attemptOf(popped) };
     const timedOut = call.reason instanceof HandlerTimeoutError;
-    if (call.abandoned) {
-      this.settings.log("error", "a handler ignores its signal and is left running", where);
-      // A hand-back would let another consumer begin at once, while the process may be about to exit.
-      if (!timedOut) return this.#afterProgress();
-    }
     const { thrown } = failure;
     const deliberate = thrown instanceof RetryAfter || thrown instanceof GiveUp || thrown instanceof Unprocessable;
     const outcome = outcomeOf(timedOut && !deliberate ? call.reason : thrown, call.reason !== undefined && !timedOut);
+    if (call.end >= this.#failed.end) this.#failed = { end: call.end, error: outcome.error ?? "" };
+    if (call.abandoned) {
+      this.settings.log("error", "a handler ignores its signal and is left running", where);
+      // A hand-back would let another consumer begin at once, while the process may be about to exit. But without
+      // one, an ack that is not confirmed could pass messages that have not been handled.
+      if (!timedOut) return call.expected - 1 > this.#completed ? this.#endWith() : this.#afterProgress();
+    }
     const divide = call.end - call.first > 1 && outcome.status !== "retry";
     if (outcome.status !== "retry") {
       let text = divide ? "a batch failed, so its messages are handled one at a time" : "a handler failed";
-      if (this.#completed >= call.end) text = "a handler failed after its ack had committed";
+      if (this.#completed >= call.end) text = "a handler failed after the group had passed its messages";
       this.settings.log("warn", text, { ...where, error: outcome.error }, deliberate || timedOut ? undefined : thrown);
     }
     if (this.lease.rateLimited && this.#completed < call.end - 1) {
-      // Only a new delivery counts against the limit. An error on the last message says that all were begun.
-      const first = { ...this.#ack(this.#completed, "retry"), ...(divide ? {} : outcome) };
-      return this.#afterProgress(first, { ...this.#ack(call.end - 1, "retry"), error: "its batch failed" });
+      return this.#endWith(divide ? undefined : outcome); // Only a new delivery counts against the limit.
     }
     this.#singly ||= divide;
     if (divide || this.#completed >= call.end) return undefined;
-    const ack = { ...this.#ack(this.#completed, outcome.status), ...outcome };
-    if (ack.status === "failed") ack.delayMs = this.settings.backoff(where.attempt);
-    const last = this.messages.length - 1;
-    // If the handler's ack did commit, the broker ignores this one, so a second releases the rest.
-    return this.#afterProgress(ack, ...(call.ownAck && this.#completed < last ? [this.#ack(last, "retry")] : []));
+    if (outcome.status === "failed") outcome.delayMs = this.settings.backoff(where.attempt);
+    const acks = this.#endWith(outcome);
+    // If the handler's ack did commit, the broker ignores these, so a further one releases the rest.
+    if (call.ownAck && this.#failed.end < this.messages.length) acks.push(this.#ack(this.messages.length - 1, "retry"));
+    return acks;
+  }
+
+  /**
+   * Returns the acks that end the claim with the outcome of its next message, by default a hand-back. They name the
+   * rest of a batch that has failed, because an ack of its handler may still pass those, and the broker keeps only what
+   * is reported. Their errors also tell a rate limit that they were begun.
+   */
+  #endWith(outcome?: Outcome): Ack[] {
+    const rest = this.messages.slice(this.#completed + 1, this.#failed.end);
+    return this.#afterProgress({ ...this.#ack(this.#completed, "retry"), ...outcome }).concat(
+      rest.map((popped) => ({ ...ackOf(popped, "retry"), error: "its batch failed" })),
+    );
   }
 
   #ack(index: number, status: Ack["status"]): Ack {

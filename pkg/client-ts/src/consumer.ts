@@ -195,7 +195,7 @@ export class RunningConsumer implements Consumer {
     for (const popped of json.messages) {
       const claim = claims.get(popped.partitionId);
       if (claim) claim.messages.push(popped);
-      else claims.set(popped.partitionId, new Claim(this.#settings, lease, [popped]));
+      else claims.set(popped.partitionId, new Claim(this.#settings, this.#acks, lease, [popped]));
     }
     this.#start(lease, [...claims.values()]);
     this.#spawn(this.#renew(lease, [...claims.values()]));

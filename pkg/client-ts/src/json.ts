@@ -15,6 +15,42 @@ export class RawJson {
   }
 }
 
+/** Sixteen digits where a number can begin. Without them, `JSON.parse` rounds no integer. */
+const LONG_NUMBER = /(?:^|[:,[\s-])\d{16}/;
+
+/** Returns the index after the string whose opening quote ends at `at`. */
+function endOfString(text: string, at: number): number {
+  while (at < text.length && text[at] !== '"') at += text[at] === "\\" ? 2 : 1;
+  return at + 1;
+}
+
+/** Is `JSON.parse`, except that an integer beyond 2^53 becomes a bigint. */
+export function decode(text: string): unknown {
+  if (!LONG_NUMBER.test(text)) return JSON.parse(text);
+  const marker = randomId();
+  const tokens = /"|(-?\d+)(\.\d+)?([eE][+-]?\d+)?/g;
+  let marked = "";
+  let copied = 0;
+  for (let token; (token = tokens.exec(text));) {
+    const [, whole, fraction = "", exponent] = token;
+    if (whole === undefined) tokens.lastIndex = endOfString(text, tokens.lastIndex);
+    else if (!exponent && !/[1-9]/.test(fraction) && !Number.isSafeInteger(Number(whole))) {
+      marked += `${text.slice(copied, token.index)}"${marker}${whole}"`;
+      copied = tokens.lastIndex;
+    }
+  }
+  const root = { value: JSON.parse(marked + text.slice(copied)) as unknown };
+  // A reviver would recurse, and so let one deep payload fail its whole pop.
+  const open: Record<string, unknown>[] = copied ? [root] : [];
+  for (let parent; (parent = open.pop());) {
+    for (const [name, member] of Object.entries(parent)) {
+      if (typeof member === "string" && member.startsWith(marker)) parent[name] = BigInt(member.slice(marker.length));
+      else if (typeof member === "object" && member) open.push(member as Record<string, unknown>);
+    }
+  }
+  return root.value;
+}
+
 /** Returns 128 random bits as text. Unlike `randomUUID`, this also works on a page without HTTPS. */
 export function randomId(): string {
   return crypto.randomUUID?.() ?? crypto.getRandomValues(new Uint32Array(4)).join("-");
@@ -64,9 +100,7 @@ export function split(text: string): string[] {
   for (let depth = 0, start = 0, token; (token = tokens.exec(text));) {
     const char = token[0];
     if (char === '"') {
-      let at = tokens.lastIndex;
-      while (at < text.length && text[at] !== '"') at += text[at] === "\\" ? 2 : 1;
-      tokens.lastIndex = at + 1;
+      tokens.lastIndex = endOfString(text, tokens.lastIndex);
     } else if (char === "[" || char === "{") {
       if (++depth === 1) start = tokens.lastIndex;
     } else if (char === "]" || char === "}" ? --depth === 0 : depth === 1) {

@@ -2,13 +2,13 @@
 
 import { checkName, checkNumber, checkOptions } from "./check.js";
 import { InvalidInputError } from "./errors.js";
-import { encode, memberText, split, withMember } from "./json.js";
+import { decode, encode, memberText, split, withMember } from "./json.js";
 import { checkResults, type Transport } from "./transport.js";
 
 /** The value of a key. */
 export interface KeyValue<T = unknown> {
   value: T;
-  /** The value's JSON text, for numbers that `value` has rounded. */
+  /** The value's JSON text, for decimals that `value` has rounded. */
   text: string;
   /** Changes with every write. Compare it only for equality. A key that does not exist has version 0. */
   version: number;
@@ -35,7 +35,10 @@ export interface DeleteOptions {
   expect?: number;
 }
 
-/** In a transaction, `required` rolls everything back unless this write is applied. */
+/**
+ * In a transaction, `required` rolls everything back unless this write is applied. That is the default for a write with
+ * a condition beside other operations, and `false` lets the rest commit without it.
+ */
 export interface Requirement {
   required?: boolean;
 }
@@ -78,7 +81,7 @@ export function deleteOperation(namespace: string, key: string, options: DeleteO
 
 /** Reads the text of one result. For a read, `applied` says that the key exists. */
 export function keyResult<T>(text: string): KeyResult<T> {
-  const { value = null, version = 0, applied, found, reason } = JSON.parse(text) as KeyResult & { found?: boolean };
+  const { value = null, version = 0, applied, found, reason } = decode(text) as KeyResult & { found?: boolean };
   return { value: value as T, text: memberText(text, "value"), version, applied: found ?? applied, reason };
 }
 

@@ -15,8 +15,6 @@ export class Lease {
   readonly received = now();
   /** Set when no claim needs the lease any more. */
   readonly ended = new Flag();
-  /** The last ack that a handler has made in an SQL transaction, by partition id. */
-  readonly sqlAcks = new Map<string, { offset: number; xid: string }>();
   /** A late ack has been logged. */
   reportedLate = false;
   #texts: Map<Popped, string> | undefined;

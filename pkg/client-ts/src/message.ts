@@ -2,9 +2,9 @@ import { InvalidInputError } from "./errors.js";
 
 /** A message that a handler gets. */
 export interface Message<T = unknown> {
-  /** The payload, as `JSON.parse` or the consumer's `validate` returns it. */
+  /** The payload, or what the consumer's `validate` returns for it. An integer beyond 2^53 is a bigint. */
   readonly data: T;
-  /** The payload's JSON text, byte for byte. Use it for integers beyond 2^53, which `data` has rounded. */
+  /** The payload's JSON text, byte for byte. Use it for decimals that `data` has rounded. */
   readonly text: string;
   readonly headers: Record<string, string>;
   readonly id: string;
@@ -66,9 +66,16 @@ export interface Source {
   readonly expires: number;
   textOf(popped: Popped): string;
   /** A handler acknowledges the message itself. `committed` is false until that is known to have succeeded. */
-  noteOwnAck(popped: Popped, committed: boolean): void;
-  /** Runs the statement of `ackTx`, with the id of an earlier transaction that should have committed. */
-  ackInSql?(popped: Popped, run: (earlier: string | null) => Promise<string>): Promise<void>;
+  noteOwnAck?(popped: Popped, committed: boolean): void;
+  /** The same for an open SQL transaction. The ack of `earlier` has committed, or is in the same transaction. */
+  noteSqlAck?(popped: Popped, earlier: Popped | undefined): void;
+  /**
+   * From now on, only the handler's own transaction may complete the message. It returns an earlier message of the call
+   * whose ack is not known to have committed. An ack of this one would complete that too.
+   */
+  expectAck?(popped: Popped): Popped | undefined;
+  /** Throws unless the group has passed the message. */
+  requireCommitted?(popped: Popped): Promise<void>;
 }
 
 export class Delivered<T> implements Message<T> {

@@ -117,9 +117,7 @@ export class Queen {
   /** Sets the given options of a queue, keeps the others, and returns them all. `null` restores a default. */
   async configure(queue: string, options: QueueOptions): Promise<QueueOptions> {
     checkOptions("configure", options, QUEUE_OPTIONS);
-    // The broker takes a retryDelay of exactly 1000 for its inactive default.
-    const { retryDelayActive = typeof options.retryDelay === "number" || undefined } = options;
-    const body = { queue: checkName("the queue", queue), mode: "merge", options: { ...options, retryDelayActive } };
+    const body = { queue: checkName("the queue", queue), mode: "merge", options };
     type Configured = { options: QueueOptions; namespace: string; task: string; warnings?: object[] };
     const response = await this.request<Configured>("POST", "/api/v1/configure", { body, idempotent: true });
     for (const warning of response.warnings ?? []) {

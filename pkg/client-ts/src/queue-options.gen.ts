@@ -18,10 +18,8 @@ export interface QueueOptions {
   minPopWaitTime?: number | null;
   /** How often a message is redelivered after failed, per group. The next failure gives it up. */
   retryLimit?: number | null;
-  /** How long the partition waits after a failed ack, if retryDelayActive is true. In whole milliseconds. */
+  /** How long the partition waits after a failed ack. 0 means not at all. In whole milliseconds. */
   retryDelay?: number | null;
-  /** Turns retryDelay on. If you omit it, a retryDelay other than 1000 sets it. */
-  retryDelayActive?: boolean | null;
   /** Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter. */
   retryBackoff?: number | null;
   /** The longest retry delay. It also limits the first one. In whole milliseconds. */
@@ -36,8 +34,6 @@ export interface QueueOptions {
   dlqAfterMaxRetries?: boolean | null;
   /** With this many messages pending, pushes are rejected with 429. The limit is soft, and 0 means none. */
   maxSize?: number | null;
-  /** false keeps maxSize from taking effect. Responses have it only then. */
-  maxSizeActive?: boolean | null;
   /** Turns retentionSeconds and completedRetentionSeconds on. */
   retentionEnabled?: boolean | null;
   /** Deletes messages older than this, whether or not they were consumed. 0 means never. In whole seconds. */
@@ -48,10 +44,8 @@ export interface QueueOptions {
   maxWaitTimeSeconds?: number | null;
   /** Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY. Once it is on, only a request of its own switches it off. */
   encryptionEnabled?: boolean | null;
-  /** Has no effect and may be negative. Use fairnessWeights or separate queues instead. */
+  /** A pop by namespace or task takes from the queues with the highest priority first. */
   priority?: number | null;
-  /** Has no effect. Use retentionSeconds or maxWaitTimeSeconds instead. In whole seconds. */
-  ttl?: number | null;
   /** Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds. */
   partitionIdleSeconds?: number | null;
   /** Divides the partitions into shares that take turns, by the text of their names before this one, such as /. Empty turns that off. */
@@ -70,7 +64,6 @@ export const QUEUE_OPTIONS = [
   "minPopWaitTime",
   "retryLimit",
   "retryDelay",
-  "retryDelayActive",
   "retryBackoff",
   "retryMaxDelay",
   "maxDeliveries",
@@ -78,14 +71,12 @@ export const QUEUE_OPTIONS = [
   "deadLetterQueue",
   "dlqAfterMaxRetries",
   "maxSize",
-  "maxSizeActive",
   "retentionEnabled",
   "retentionSeconds",
   "completedRetentionSeconds",
   "maxWaitTimeSeconds",
   "encryptionEnabled",
   "priority",
-  "ttl",
   "partitionIdleSeconds",
   "fairnessSeparator",
   "fairnessWeights",

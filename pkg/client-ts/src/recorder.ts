@@ -1,7 +1,7 @@
 // A client for tests, which responds to its own requests.
 
 import { checkOptions } from "./check.js";
-import { randomId } from "./json.js";
+import { decode, encode, randomId } from "./json.js";
 import { Delivered, type Message } from "./message.js";
 import { PUSH_OPTIONS, type PushOptions } from "./outgoing.js";
 import { Queen } from "./queen.js";
@@ -52,12 +52,8 @@ export class Recorder extends Queen {
   constructor() {
     super({
       fetch: (url, { method, body = "{}" }) => {
-        const response = this.#respond(
-          method,
-          url.split("/").slice(5).map(decodeURIComponent),
-          JSON.parse(body) as Body,
-        );
-        return Promise.resolve(response instanceof Response ? response : Response.json(response));
+        const response = this.#respond(method, url.split("/").slice(5).map(decodeURIComponent), decode(body) as Body);
+        return Promise.resolve(response instanceof Response ? response : new Response(encode(response)));
       },
     });
   }
@@ -89,7 +85,11 @@ export class Recorder extends Queen {
       return { reason: "duplicate" };
     const keys = new Map(this.#keys);
     const written = kv.map((operation) => this.#key(keys, operation));
-    if (written.some(({ applied }, i) => kv[i]!.required && !applied)) return { reason: "kv_precondition" };
+    const beside = operations.length + timers.length > 0;
+    const required = kv.map(
+      ({ op, expect, required }) => required ?? (beside && (op === "incr" || expect !== undefined)),
+    );
+    if (written.some(({ applied }, i) => required[i] && !applied)) return { reason: "kv_precondition" };
     this.#keys = keys;
     this.operations.push(...kv.filter(({ op }) => op !== "get"));
     const pushed = operations.map((item) => (item.type === "push" ? this.#record(item) : {}));
@@ -106,9 +106,11 @@ export class Recorder extends Queen {
     if (op === "delete") return { ...current, applied: keys.delete(name) };
     if (op === "incr") {
       const before = current ? current.value : 0;
-      if (typeof before !== "number") return { ...refused("type"), value: 0 };
-      if (before + delta < min || before + delta > max) return { ...refused("limit"), value: before };
-      value = before + delta;
+      if (typeof before !== "number" && typeof before !== "bigint") return { ...refused("type"), value: 0 };
+      const whole = [before, delta].every((term) => typeof term === "bigint" || Number.isInteger(term));
+      const sum = whole ? BigInt(before) + BigInt(delta) : Number(before) + Number(delta);
+      if (sum < min || sum > max) return { ...refused("limit"), value: before };
+      value = sum;
     }
     return { ...keys.set(name, { value, version: ++this.#version }).get(name), applied: true };
   }
@@ -121,7 +123,7 @@ export class Recorder extends Queen {
       return { status: existed ? "cancelled" : "absent" };
     }
     const bytes = Uint8Array.from(atob(String(timer.payload)), (char) => char.charCodeAt(0));
-    this.operations.push({ ...timer, payload: JSON.parse(new TextDecoder().decode(bytes)) });
+    this.operations.push({ ...timer, payload: decode(new TextDecoder().decode(bytes)) });
     this.#timers.add(name);
     const deliverAt = new Date(Date.now() + Number(timer.delayMs));
     return { ok: true, status: existed ? "rescheduled" : "scheduled", deliverAt };

@@ -17,7 +17,7 @@ export interface ConsumeOptions<T = unknown> {
   leaseSeconds?: number;
   /**
    * How long a partition waits after a failure, or a function of the failed attempt that returns it. The default is
-   * the queue's `retryDelay` if that is active, and otherwise a second, doubling up to 5 minutes.
+   * the queue's `retryDelay` if it has one, and otherwise a second, doubling up to 5 minutes.
    */
   backoff?: number | ((attempt: number) => number);
   /** Aborts the handler's signal, and fails the message unless the handler then succeeds. The default is no limit. */

@@ -15,9 +15,10 @@ export type SqlTransaction =
 // Every parameter is text, which all drivers pass in the same way.
 const SEND = `SELECT queen.send($1::text, $2::text::jsonb, $3::text, $4::text, $5::text::jsonb,
   COALESCE(clock_timestamp() + $6::text::bigint * interval '1 millisecond', $7::text::timestamptz))::text`;
-// It returns the id of its transaction, or does nothing and returns "" if that of the handler before has not committed.
-const ACK = `SELECT CASE WHEN pg_xact_status($5::text::xid8) <> 'committed' THEN ''
-  ELSE queen.ack($1::text::uuid, $2::text, $3::text, $4::text::bigint)::text || pg_current_xact_id() END`;
+// The setting names the last ack of this transaction that still stands. If that is not the earlier message in $5, the
+// statement does nothing and returns "".
+const ACK = `SELECT CASE WHEN $5::text <> COALESCE(current_setting('queen.last_ack', true), '') THEN ''
+  ELSE queen.ack($1::text::uuid, $2::text, $3::text, $4::text::bigint)::text || set_config('queen.last_ack', $6::text, true) END`;
 
 function query(tx: SqlTransaction, text: string, values: Values): PromiseLike<readonly Row[]> {
   const connection = Object(tx) as SqlTransaction & { getTransactionStatus?(): string | null };
@@ -52,6 +53,10 @@ export function send(tx: SqlTransaction, { members, payload }: Outgoing): Promis
 export async function ack(tx: SqlTransaction, message: Message): Promise<void> {
   const { popped, source } = Delivered.origin(message);
   const values = [popped.partitionId, popped.consumerGroup, popped.leaseId, String(popped.offset)];
-  const run = (earlier: string | null) => call(tx, ACK, [...values, earlier]);
-  await (source.ackInSql ? source.ackInSql(popped, run) : run(null));
+  const earlier = source.expectAck?.(popped);
+  if (!(await call(tx, ACK, [...values, earlier?.id ?? null, popped.id])) && earlier) {
+    await source.requireCommitted?.(earlier);
+    await call(tx, ACK, [...values, null, popped.id]);
+  }
+  source.noteSqlAck?.(popped, earlier);
 }

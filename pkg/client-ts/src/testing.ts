@@ -1,7 +1,7 @@
 // Tests of handlers without a broker.
 
 import { checkOptions } from "./check.js";
-import { randomId } from "./json.js";
+import { decode, randomId } from "./json.js";
 import { Delivered, type Message } from "./message.js";
 import { outcomeOf, type Validate, validated } from "./outcome.js";
 import { MESSAGE_OPTIONS, type MessageOptions, prepare } from "./outgoing.js";
@@ -56,9 +56,9 @@ async function run<T>(handle: BatchHandler<T>, given: TestMessage[], offset: num
   try {
     const messages: Message<T>[] = [];
     for (const [i, { members, payload }] of prepared.entries()) {
-      const data = JSON.parse(payload) as T;
+      const data = decode(payload) as T;
       const popped = { ...members, ...ids, id: randomId(), data, offset: offset + i, attempt: given[i]!.attempt };
-      const source = { queue: members.queue, expires: 0, textOf: () => payload, noteOwnAck: () => {} };
+      const source = { queue: members.queue, expires: 0, textOf: () => payload };
       messages.push(new Delivered(validate ? await validated(data, validate) : data, popped, source));
     }
     await handle(messages, { signal });

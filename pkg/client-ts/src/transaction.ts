@@ -2,7 +2,7 @@ import { checkName } from "./check.js";
 import { describe, InvalidInputError, NotFoundError, OutcomeUnknownError, RollbackError } from "./errors.js";
 import { memberText, split, withMember } from "./json.js";
 import * as keys from "./keys.js";
-import { ackOf, Delivered, type Message } from "./message.js";
+import { ackOf, Delivered, type Message, type Popped, type Source } from "./message.js";
 import { MESSAGE_OPTIONS, type MessageOptions, type Outgoing, prepare } from "./outgoing.js";
 import type { PushResult } from "./producer.js";
 import { timerOperation, type TimerOptions } from "./timers.js";
@@ -41,6 +41,8 @@ interface Response {
 
 export class Operations implements Transaction {
   readonly #acks: ReturnType<typeof Delivered.origin>[] = [];
+  /** Messages that this transaction's acks would complete in place of an earlier transaction. */
+  readonly #earlier: [Source, Popped][] = [];
   readonly #pushes: Outgoing[] = [];
   readonly #keys: string[] = [];
   readonly #timers: string[] = [];
@@ -49,7 +51,11 @@ export class Operations implements Transaction {
   constructor(private readonly transport: Transport) {}
 
   ack(message: Message): this {
-    return this.#add(this.#acks, Delivered.origin(message));
+    const { popped, source } = Delivered.origin(message);
+    this.#add(this.#acks, { popped, source });
+    const earlier = source.expectAck?.(popped);
+    if (earlier && !this.#acks.some((ack) => ack.popped === earlier)) this.#earlier.push([source, earlier]);
+    return this;
   }
 
   push(queue: string, data: unknown, options: MessageOptions = {}): this {
@@ -94,13 +100,14 @@ export class Operations implements Transaction {
     ];
     const body = `{"operations":[${operations.join()}],"kv":[${this.#keys.join()}],"timers":[${this.#timers.join()}]}`;
     const request = { method: "POST", path: "/api/v1/transaction", body };
+    for (const [source, popped] of this.#earlier) await source.requireCommitted?.(popped);
     const began = now();
-    for (const { popped, source } of this.#acks) source.noteOwnAck(popped, false);
+    for (const { popped, source } of this.#acks) source.noteOwnAck?.(popped, false);
     const result = await this.#send(request).catch(async (error: unknown) => {
       if (error instanceof OutcomeUnknownError && (await this.#rejectsRepeat(began))) return this.#repeat(request);
       throw error;
     });
-    for (const { popped, source } of this.#acks) source.noteOwnAck(popped, true);
+    for (const { popped, source } of this.#acks) source.noteOwnAck?.(popped, true);
     return result;
   }
 

@@ -12,6 +12,7 @@ import {
   UnauthenticatedError,
   UnavailableError,
 } from "./errors.js";
+import { decode } from "./json.js";
 import { handling } from "./handling.js";
 import { connectionError, type Fetch, Http, type TlsOptions } from "./http.js";
 import { log, type Logger } from "./log.js";
@@ -249,7 +250,7 @@ export function withQuery(path: string, query: Query = {}): string {
 function parse(request: Request, contentType: string | null, text: string): unknown {
   if (!request.path.startsWith("/api/") && !contentType?.includes("json")) return text;
   try {
-    return JSON.parse(text);
+    return decode(text);
   } catch (cause) {
     const message = `the response to ${request.method} ${request.path} is not JSON; check the url`;
     throw new (request.idempotent ? QueenError : OutcomeUnknownError)(message, { cause });

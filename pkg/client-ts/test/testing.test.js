@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { GiveUp, InvalidInputError, RetryAfter } from "@queenmq/client";
+import { GiveUp, RawJson, InvalidInputError, RetryAfter } from "@queenmq/client";
 import { Recorder, runBatchHandler, runHandler } from "@queenmq/client/testing";
 import { z } from "zod";
 
@@ -95,4 +95,27 @@ test("a Recorder commits a transaction with keys and timers", async () => {
     { op: "put", ns: "n", key: "k", forever: true, value: 2 },
     { op: "cancel", queue: "q", timerKey: "k" },
   ]);
+});
+
+test("an integer beyond 2^53 is a bigint in handlers, pushes and keys, and other values keep their types", async () => {
+  const text = String.raw`{"__proto__":-9007199254740993,"a":[9007199254740991,0.12345678901234568,1e21,9007199254740993.0],"s":"\": 9007199254740993"}`;
+  const members = [
+    ["__proto__", -9007199254740993n],
+    ["a", [9007199254740991, 0.12345678901234568, 1e21, 9007199254740993n]],
+    ["s", '": 9007199254740993'],
+  ];
+  const queen = new Recorder();
+  await runHandler((message) => queen.push("copies", message.data), [{ data: new RawJson(text) }]);
+  assert.deepEqual(Object.entries(queen.messages[0].data), members);
+  await queen.putKey("ids", "last", 2n ** 63n, { forever: true });
+  assert.equal((await queen.incrKey("ids", "last", { forever: true })).value, 2n ** 63n + 1n);
+});
+
+test("a condition beside a push is required unless it says otherwise", async () => {
+  const queen = new Recorder();
+  const write = (more) =>
+    queen.transaction((tx) => tx.push("q", 1).putKey("n", "k", 1, { forever: true, expect: 7, ...more }));
+  await assert.rejects(write(), { reason: "kv_precondition" });
+  assert.equal((await write({ required: false })).keys[0].applied, false);
+  assert.equal(queen.messages.length, 1);
 });

@@ -146,8 +146,11 @@ class AsyncQueen(AsyncOnly):
     async def ack_tx(self, connection: object, message: Message) -> None:
         """See `Queen.ack_tx`."""
         popped, source = origin(message)
-        while not source.note_sql_ack(popped, await sql.execute_async(connection, sql.ack(popped, source))):
-            pass
+        earlier = source.expect_ack(popped)
+        if not await sql.execute_async(connection, sql.ack(popped, earlier)) and earlier:
+            await self._run(functools.partial(source.require_committed, earlier))
+            await sql.execute_async(connection, sql.ack(popped))
+        source.note_sql_ack(popped, earlier)
 
     configure = _in_thread(Queen.configure)
     set_limits = _in_thread(Queen.set_limits)

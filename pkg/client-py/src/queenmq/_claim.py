@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from time import monotonic
 
-from ._errors import HandlerTimeoutError, LeaseLostError, describe
+from ._errors import HandlerTimeoutError, LeaseLostError, QueenError, describe
 from ._gate import Entrants
 from ._json import decode
-from ._lease import NOT_COMMITTED, Lease
+from ._lease import AckWriter, Lease
 from ._message import Ack, Call, Message, Popped, ack_of, attempt_of
 from ._outcome import GiveUp, RetryAfter, Unprocessable, outcome_of, unwrapped, validated
 from ._settings import Settings
+
+_NOT_COMMITTED = "the handler's own ack has not committed: its transaction was rolled back or is still open"
+_UNKNOWN = "the broker did not say whether the handler's own ack has committed"
+_PASSED = "a handler failed, so messages that may have been passed without their own ack are reported as failed"
 
 
 class Claim:
@@ -33,12 +38,16 @@ class Claim:
     """The messages before this index need no handler any more."""
     _reported = 0  # An ack of the messages before this index has been sent while the claim went on.
     _committed = 0  # Handlers have completed the messages before this index themselves.
+    _failed_end, _failure = 0, ""  # The end and the error of the failed call that reaches furthest.
     _own_ack = False
     _singly = False  # A batch has failed, so its handler gets one message at a time.
 
-    def __init__(self, settings: Settings, lease: Lease) -> None:
-        self._settings, self.lease, self.queue = settings, lease, settings.queue
+    def __init__(self, settings: Settings, writer: AckWriter, lease: Lease) -> None:
+        self._settings, self._writer, self.lease, self.queue = settings, writer, lease, settings.queue
         self.messages: list[Popped] = []
+        # The offsets that a committed ack of a handler has named, and the messages of its latest SQL transaction.
+        self._named: set[int] = set()
+        self._in_sql: list[Popped] = []
 
     @property
     def expires(self) -> float:
@@ -58,26 +67,60 @@ class Claim:
         return self.lease.text_of(popped)
 
     def note_own_ack(self, popped: Popped, committed: bool) -> None:
+        self._in_sql = []
+        if committed:
+            self._named.add(popped["offset"])
+        self._record(popped, committed)
+
+    def note_sql_ack(self, popped: Popped, earlier: Popped | None) -> None:
+        before = self._in_sql
+        self._in_sql = [*before, popped] if before and before[-1] is earlier else [popped]
+        self._record(popped, False)
+
+    def _record(self, popped: Popped, committed: bool) -> None:
         self._own_ack = True
         if call := self.call:
             call.own_ack = True
         if committed:
-            self._committed = max(self._committed, [*map(id, self.messages)].index(id(popped)) + 1)
+            self._committed = max(self._committed, self._end_of(popped))
 
-    def earlier_xid(self) -> str | None:
-        offset, xid = self.lease.sql_acks.get(self.messages[0]["partitionId"], (0, None))
-        return xid if self.completed and offset <= self.messages[self.completed - 1]["offset"] else None
+    def _end_of(self, popped: Popped) -> int:
+        return [*map(id, self.messages)].index(id(popped)) + 1
 
-    def note_sql_ack(self, popped: Popped, xid: str) -> bool:
-        """The next ack finds out whether this one has committed: a handler's here, or the consumer's in `AckWriter`."""
-        partition_id = popped["partitionId"]
-        if xid:
-            self.lease.sql_acks[partition_id] = popped["offset"], xid
-            self.note_own_ack(popped, False)
-        else:
-            offset, _ = self.lease.sql_acks.pop(partition_id)
-            self._settings.log("error", NOT_COMMITTED, partition_id=partition_id, offset=offset)
-        return bool(xid)
+    def expect_ack(self, popped: Popped) -> Popped | None:
+        call, end = self.call, self._end_of(popped)
+        if not call or end <= call.first:
+            return None
+        tried, call.tried, call.expected = call.tried, end, max(call.expected, end)
+        return self.messages[tried - 1] if self._committed < tried < end else None
+
+    def require_committed(self, popped: Popped) -> None:
+        try:
+            passed = self._writer.has_passed(popped)
+        except Exception as error:
+            raise RetryAfter(0, _UNKNOWN) from error
+        if not passed:
+            raise QueenError(_NOT_COMMITTED, code="not_committed")
+        # That proves the commit of its own ack only if no other ack has followed that.
+        if (in_sql := self._in_sql) and in_sql[-1] is popped:
+            self._named.update(each["offset"] for each in in_sql)
+            self._in_sql = []
+        self._record(popped, True)
+
+    def awaits_commit(self, call: Call) -> bool:
+        return call.expected > self._committed and self.call is call
+
+    def confirm(self, call: Call) -> None:
+        """Finds out whether the handler's own acks have committed."""
+        try:
+            if self.awaits_commit(call):
+                self.require_committed(self.messages[call.expected - 1])
+        except Exception as failure:
+            call.unconfirmed = failure
+            # The last SQL ack may have committed although a later one was refused.
+            if (in_sql := self._in_sql) and self._committed < self._end_of(in_sql[-1]) < call.expected:
+                with suppress(Exception):
+                    self.require_committed(in_sql[-1])
 
     def apply_state(self, state: str) -> None:
         """Applies what the broker says about the lease. A pause lets the running handler finish."""
@@ -119,7 +162,7 @@ class Claim:
         call = self.call = Call(first, len(self.messages) if together else first + 1)
         # The clock is read here, because the watch has not run yet after the process was suspended.
         if hand_back or self.lost or self.paused or call.began >= self.expires:
-            self.call, self.acks = None, self._after_progress(ack_of(self.messages[first], "retry"))
+            self.call, self.acks = None, self._end_with({})
         return self.call
 
     def deliver(self, call: Call) -> list[Message]:
@@ -139,52 +182,84 @@ class Claim:
         call.end = call.first + len(messages)
         return messages
 
-    def settle(self, call: Call, error: BaseException | None, abandoned: bool) -> None:
-        """Applies the result of a call, which may end the claim."""
+    def settle(self, call: Call, error: BaseException | None, abandoned: bool) -> list[Ack]:
+        """Applies the result of a call, which may end the claim. It returns failures that are to be sent at once."""
         self.call = None
+        if error is None and call.watched:
+            error = call.reason
+        succeeded = error is None
+        error = call.unconfirmed if succeeded else error
         self.completed = max(call.end if error is None else call.first, self._committed)
-        if error is not None:
+        # If the ack of a later message has committed, a failure of the first would make a dead letter.
+        if succeeded and isinstance(error, RetryAfter) and call.expected - 1 > call.first:
+            self._settings.log("warning", f"a batch waits for its lease to end, because {_UNKNOWN}")
+            self.acks = self._after_progress()
+        elif error is not None:
             self.acks = self._fail(call, unwrapped(error), abandoned)
         if self.acks is None and self.completed == len(self.messages):
             # The last ack would be enough, but the broker has a cheaper path for acks that name a whole batch.
             whole = not self._own_ack and not self._reported
             self.acks = [ack_of(popped, "completed") for popped in self.messages] if whole else self._after_progress()
+        return self._passed(call.end if succeeded else call.first)
+
+    def _passed(self, first: int) -> list[Ack]:
+        """Returns failures for the messages from `first` on that handlers' acks have passed without naming them.
+
+        They cannot come again, so the broker makes them dead letters.
+        """
+        passed = [popped for popped in self.messages[first : self.completed] if popped["offset"] not in self._named]
+        if passed:
+            where = {"partition": passed[0]["partition"], "messages": len(passed)}
+            self._settings.log("warning", _PASSED, **where, error=self._failure)
+        return [ack_of(popped, "failed") | {"error": self._failure} for popped in passed]
 
     def _fail(self, call: Call, error: BaseException, abandoned: bool) -> list[Ack] | None:
         popped, count = self.messages[call.first], call.end - call.first
         where = {"partition": popped["partition"], "offset": popped["offset"], "attempt": attempt_of(popped)}
         timed_out = isinstance(call.reason, HandlerTimeoutError)
-        if abandoned:
-            self._settings.log("error", "a handler ignores its cancellation and is left running", **where)
-            if not timed_out:
-                # A hand-back would let another consumer begin at once, while the process may be about to exit.
-                return self._after_progress()
         deliberate = isinstance(error, RetryAfter | GiveUp | Unprocessable)
         blamed = call.reason if call.reason and timed_out and not deliberate else error
         outcome = outcome_of(blamed, interrupted=call.reason is not None and not timed_out)
+        if call.end >= self._failed_end:
+            self._failed_end, self._failure = call.end, outcome["error"]
+        if abandoned:
+            self._settings.log("error", "a handler ignores its cancellation and is left running", **where)
+            if not timed_out:
+                # A hand-back would let another consumer begin at once, while the process may be about to exit. But
+                # without one, an ack that is not confirmed could pass messages that have not been handled.
+                return self._end_with({}) if call.expected - 1 > self.completed else self._after_progress()
         divide = count > 1 and outcome["status"] != "retry"
         if outcome["status"] != "retry":
             text = "a batch failed, so its messages are handled one at a time" if divide else "a handler failed"
-            text = "a handler failed after its ack had committed" if self.completed >= call.end else text
+            text = "a handler failed after the group had passed its messages" if self.completed >= call.end else text
             self._settings.log(
                 "warning", text, None if deliberate or timed_out else error, **where, error=describe(blamed)
             )
         if self.lease.rate_limited and self.completed < call.end - 1:
-            # Only a new delivery counts against the limit. An error on the last message says that all were begun.
-            first = ack_of(self.messages[self.completed], "retry") | ({} if divide else outcome)
-            last = ack_of(self.messages[call.end - 1], "retry") | {"error": "its batch failed"}
-            return self._after_progress(first, last)
+            return self._end_with({} if divide else outcome)  # Only a new delivery counts against the limit.
         if divide or self.completed >= call.end:
             # What is handed back now would return as a batch, and fail again.
             self._singly, self.slice_began = self._singly or divide, monotonic()
             return None
-        acks = [ack_of(self.messages[self.completed], "") | outcome]
         if outcome["status"] == "failed":
-            acks[0]["delayMs"] = self._settings.backoff_ms(where["attempt"])
-        if call.own_ack and self.completed < len(self.messages) - 1:
-            # If the handler's ack did commit, the broker ignores the first, so a second releases the rest.
+            outcome["delayMs"] = self._settings.backoff_ms(where["attempt"])
+        acks = self._end_with(outcome)
+        if call.own_ack and self._failed_end < len(self.messages):
+            # If the handler's ack did commit, the broker ignores these, so a further one releases the rest.
             acks.append(ack_of(self.messages[-1], "retry"))
-        return self._after_progress(*acks)
+        return acks
+
+    def _end_with(self, outcome: Ack) -> list[Ack]:
+        """Returns the acks that end the claim with the outcome of its next message, by default a hand-back.
+
+        They name the rest of a batch that has failed, because an ack of its handler may still pass those, and the
+        broker keeps only what is reported. Their errors also tell a rate limit that they were begun.
+        """
+        rest = self.messages[self.completed + 1 : self._failed_end]
+        return self._after_progress(
+            ack_of(self.messages[self.completed], "retry") | outcome,
+            *(ack_of(popped, "retry") | {"error": "its batch failed"} for popped in rest),
+        )
 
     def _after_progress(self, *acks: Ack) -> list[Ack]:
         """Puts an ack before the others that keeps the completed messages from returning."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from queue import SimpleQueue
 from time import monotonic
@@ -16,7 +16,7 @@ from ._errors import QueenError, UnavailableError, describe
 from ._gate import gate
 from ._json import encode
 from ._lease import MAX_ACK_REQUESTS, AckWriter, Lease
-from ._message import Call
+from ._message import Ack, Call
 from ._settings import POP_WAIT, Settings
 from ._threads import background
 from ._transport import Transport, retry_wait
@@ -155,7 +155,7 @@ class Dispatcher:
         claims: dict[str, Claim] = {}
         for popped in body["messages"]:
             if popped["partitionId"] not in claims:
-                claims[popped["partitionId"]] = Claim(settings, lease)
+                claims[popped["partitionId"]] = Claim(settings, self.acks, lease)
             claims[popped["partitionId"]].messages.append(popped)
         overtaken = []
         with self.changed:
@@ -242,7 +242,10 @@ class Dispatcher:
             self.runner.abandon()
         if isinstance(error, SystemExit | KeyboardInterrupt):
             self.fail(error)
-        claim.settle(call, error, abandoned)
+        if passed := claim.settle(call, error, abandoned):
+            with self.changed:
+                self.writers += 1
+            self.spawn(partial(self._send, None, passed))
         if claim.acks is not None:
             self._end(claim)
         return claim.acks is None
@@ -288,8 +291,12 @@ class Dispatcher:
         lease.ended.wait(_ACK_LINGER)
         with self.changed:
             claims = self._ended.pop(lease)
+        self._send(lease, [ack for claim in claims for ack in claim.acks or ()], claims)
+
+    def _send(self, lease: Lease | None, acks: list[Ack], claims: Sequence[Claim] = ()) -> None:
+        """Writes acks as one of the `writers`."""
         try:
-            self.acks.write(lease, [ack for claim in claims for ack in claim.acks or ()])
+            self.acks.write(lease, acks)
         except Exception as error:
             self.fail(error)  # before the consumer can end
         # A crash counts against a suspect until its ack is written.

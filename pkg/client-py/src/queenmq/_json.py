@@ -6,6 +6,7 @@ import dataclasses
 import json
 import re
 import secrets
+from contextlib import suppress
 from datetime import date, datetime, time
 from decimal import Decimal
 from enum import Enum
@@ -26,6 +27,8 @@ _SEPARATOR = re.compile(r"[\s,:]*")
 
 # Python refuses to convert longer integers, because that takes quadratic time.
 _MAX_INT_DIGITS = 640
+# A float keeps any number of so many digits.
+_SAFE_DIGITS = 15
 
 
 @dataclasses.dataclass(frozen=True)
@@ -78,12 +81,28 @@ def _plain(value: Any) -> object:
     raise TypeError(f"JSON has no {type(value).__name__}")
 
 
+def _fraction(text: str) -> float | Decimal:
+    """Returns a float, unless that would lose digits. Some languages print a float with 17 digits."""
+    number = float(text)
+    if len(text) <= _SAFE_DIGITS or repr(number) == text:
+        return number
+    with suppress(ArithmeticError):  # Not even a Decimal has every exponent.
+        if (exact := Decimal(text)) not in (Decimal(repr(number)), Decimal(f"{number:.17g}")):
+            return exact
+    return number
+
+
+_DECODER = json.JSONDecoder(parse_float=_fraction)
+
+
 def decode(text: str) -> Any:
     """Decodes a response. One payload with a huge integer must not make the others unreadable."""
     try:
-        return json.loads(text)
+        return _DECODER.decode(text)
     except ValueError:
-        return json.loads(text, parse_int=lambda n: int(n) if len(n) <= _MAX_INT_DIGITS else Decimal(n))
+        return json.loads(
+            text, parse_float=_fraction, parse_int=lambda n: int(n) if len(n) <= _MAX_INT_DIGITS else Decimal(n)
+        )
 
 
 def with_member(members: dict[str, Any], name: str, text: str) -> str:

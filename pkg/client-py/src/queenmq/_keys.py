@@ -19,7 +19,7 @@ class KeyValue:
 
     value: Any
     text: str
-    """The value's JSON text, for decimals that `value` has rounded."""
+    """The value's JSON text."""
     version: int
     """Changes with every write. Compare it only for equality. A key that does not exist has version 0."""
 
@@ -62,20 +62,20 @@ def operation(op: str, namespace: str, key: check.Name, **members: Any) -> str:
     return encode(present(op=op, ns=check.name("the namespace", namespace), key=check.name("the key", key), **members))
 
 
-def _write(op: str, namespace: str, key: check.Name, options: _Lifetime, required: bool, **members: Any) -> str:
+def _write(op: str, namespace: str, key: check.Name, options: _Lifetime, required: bool | None, **members: Any) -> str:
     ttl, forever = options.get("ttl"), options.get("forever") or None
     if (ttl is None) == (forever is None):
         raise InvalidInputError("a write of a key needs either ttl or forever=True")
     seconds = None if ttl is None else math.ceil(check.seconds("ttl", ttl, 0.001))
-    return operation(op, namespace, key, ttlSeconds=seconds, forever=forever, required=required or None, **members)
+    return operation(op, namespace, key, ttlSeconds=seconds, forever=forever, required=required, **members)
 
 
-def put(namespace: str, key: check.Name, value: object, options: PutOptions, required: bool = False) -> str:
+def put(namespace: str, key: check.Name, value: object, options: PutOptions, required: bool | None = None) -> str:
     check.options("put_key", options, PutOptions.__annotations__)
     return _write("put", namespace, key, options, required, value=RawJson(encode(value)), expect=options.get("expect"))
 
 
-def incr(namespace: str, key: check.Name, options: IncrOptions, required: bool = False) -> str:
+def incr(namespace: str, key: check.Name, options: IncrOptions, required: bool | None = None) -> str:
     check.options("incr_key", options, IncrOptions.__annotations__)
     bounds = {"min": options.get("min"), "max": options.get("max")}
     return _write("incr", namespace, key, options, required, delta=options.get("by", 1), **bounds)

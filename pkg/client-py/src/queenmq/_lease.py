@@ -15,9 +15,6 @@ from ._settings import Settings
 from ._transport import Response, Transport, check_results, retry_wait, route
 
 MAX_ACK_REQUESTS = 16
-NOT_COMMITTED = (
-    "a handler returned although its SQL transaction had not committed; returning completes its message anyway"
-)
 
 # How long a consumer remembers whether its queue has a retry delay, and how long it waits to find out.
 _OPTIONS_TTL = 10
@@ -38,8 +35,6 @@ class Lease:
         self.renew_at = granted + seconds / 3
         self.ended = threading.Event()
         """Set when no claim needs the lease any more."""
-        self.sql_acks: dict[str, tuple[int, str]] = {}
-        """The offset and the transaction of the last ack that a handler has made in SQL, by partition id."""
         self.reported_late = False
         self.rate_limited = bool(response.json.get("rateLimited"))
         self._failures = 0
@@ -85,10 +80,13 @@ class AckWriter:
         self._ask_at = -math.inf
         self._queue_delays = False
 
-    def write(self, lease: Lease, acks: list[Ack]) -> None:
-        """Repeats acks that fail for a temporary reason until the lease expires and their messages return anyway."""
-        failed = [ack for ack in acks if ack["status"] == "failed"]
-        if failed and self._settings.defers_to_queue and self._queue_has_delay():
+    def write(self, lease: Lease | None, acks: list[Ack]) -> None:
+        """Repeats acks that fail for a temporary reason until the lease expires and their messages return anyway.
+
+        Failures of messages that the group has passed need no lease, and are repeated as long as a new one would last.
+        """
+        began, failed = monotonic(), [ack for ack in acks if ack["status"] == "failed"]
+        if lease and failed and self._settings.defers_to_queue and self._queue_has_delay():
             for ack in failed:
                 del ack["delayMs"]
         failures = 0
@@ -98,8 +96,9 @@ class AckWriter:
                 acks = [ack for ack, r in zip(acks, self.send(acks), strict=True) if self._must_repeat(lease, ack, r)]
             except UnavailableError as error:
                 failure = error
-            if acks and monotonic() > lease.expires:
-                text = "acks were not written, so their messages may be delivered again"
+            if acks and monotonic() > (lease.expires if lease else began + self._settings.lease):
+                effect = "may be delivered again" if lease else "may count as completed"
+                text = f"acks were not written, so their messages {effect}"
                 return self._settings.log("warning", text, acks=len(acks), error=str(failure or "the database failed"))
             if acks:
                 failures += 1
@@ -111,21 +110,24 @@ class AckWriter:
             # A second attempt reaches the next broker even if the lease seems to have expired.
             return check_results(self._transport.send("POST", "/api/v1/ack/batch", body, attempts=2).json, len(acks))
 
-    def _must_repeat(self, lease: Lease, ack: Ack, result: dict[str, Any]) -> bool:
+    def has_passed(self, popped: Popped) -> bool:
+        """Reports whether the group has passed a message. Only the cursor shows a rollback to a savepoint."""
+        path = route("/api/v1/consumer-groups/{}/queues/{}/wait", popped["consumerGroup"], self._settings.queue)
+        body = encode({"partition": popped["partition"], "offset": popped["offset"], "timeout": 0})
+        return self._transport.send("POST", path, body, attempts=2).json["state"] in ("completed", "skipped")
+
+    def _must_repeat(self, lease: Lease | None, ack: Ack, result: dict[str, Any]) -> bool:
         """A rejected ack also has the status 200."""
         if result.get("halted") or result.get("dlq"):
             text = "a partition has halted" if result.get("halted") else "a message has become a dead letter"
             self._settings.log("error", text, transaction_id=ack["transactionId"], offset=ack["offset"])
         if result["success"]:
-            offset, _ = lease.sql_acks.get(ack["partitionId"], (None, ""))
-            if ack["status"] == "completed" and ack["offset"] == offset and not result.get("noop"):
-                self._settings.log("error", NOT_COMMITTED, partition_id=ack["partitionId"], offset=offset)
             return False
         # Earlier releases send no code, and give a failure of the database a detail.
         if result["code"] == "unavailable" if result.get("code") else result.get("detail"):
             return True
         # Before the expiry, the usual cause is a handler's own ack, or a repeat after a lost response.
-        if monotonic() > lease.expires and not lease.reported_late:
+        if lease and monotonic() > lease.expires and not lease.reported_late:
             lease.reported_late = True
             text = "an ack came too late, so its message may be delivered again"
             self._settings.log("warning", text, partition_id=ack["partitionId"], offset=ack["offset"])
@@ -136,7 +138,7 @@ class AckWriter:
             if monotonic() >= self._ask_at:
                 try:
                     options = self._transport.queue_options(self._settings.queue, 2, _OPTIONS_TIMEOUT)
-                    self._queue_delays, self._ask_at = bool(options.get("retryDelayActive")), monotonic() + _OPTIONS_TTL
+                    self._queue_delays, self._ask_at = bool(options.get("retryDelay")), monotonic() + _OPTIONS_TTL
                 except QueenError:
                     self._ask_at = monotonic() + _OPTIONS_RETRY
             return self._queue_delays

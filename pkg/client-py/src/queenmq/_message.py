@@ -56,11 +56,17 @@ class Source(Protocol):
     def note_own_ack(self, popped: Popped, committed: bool) -> None:
         """A handler acknowledges the message itself. `committed` is false until that is known to have succeeded."""
 
-    def earlier_xid(self) -> str | None:
-        """Returns the id of an earlier handler's SQL transaction, which should have committed."""
+    def note_sql_ack(self, popped: Popped, earlier: Popped | None) -> None:
+        """The same for an open SQL transaction. The ack of `earlier` has committed, or is in the same transaction."""
 
-    def note_sql_ack(self, popped: Popped, xid: str) -> bool:
-        """Takes the result of the statement of `ack_tx`, and returns false if that must run again."""
+    def expect_ack(self, popped: Popped) -> Popped | None:
+        """From now on, only the handler's own transaction may complete the message.
+
+        Returns an earlier message of the call whose ack is not known to have committed, which this one would complete.
+        """
+
+    def require_committed(self, popped: Popped) -> None:
+        """Raises unless the group has passed the message."""
 
 
 handling: ContextVar[Source | None] = ContextVar("queenmq.handling", default=None)
@@ -73,8 +79,14 @@ class Call:
     reason: QueenError | None = None
     """Why the call was cancelled."""
     on_cancel: Callable[[], object] | None = None
+    watched = False
+    """The handler can notice a cancellation, and may return early because of it."""
     own_ack = False
     """The handler has sent an ack itself."""
+    expected = tried = 0
+    """The handler has tried to complete the messages before `expected`, and at its last try those before `tried`."""
+    unconfirmed: Exception | None = None
+    """Why its own acks do not count as committed."""
     warnings = 0
     """The number of warnings that the call takes long."""
 
@@ -102,7 +114,7 @@ class Message(Generic[T]):
 
     def __init__(self, data: T, popped: Popped, source: Source, call: Call) -> None:
         self.data = data
-        """The payload, as `json.loads` or the consumer's `validate` returns it."""
+        """The payload, or what `validate` returns for it. A number too long for a float is a `Decimal`."""
         self.headers: dict[str, str] = dict(popped.get("headers") or ())
         self.id: str = popped["id"]
         self.queue = source.queue
@@ -119,7 +131,7 @@ class Message(Generic[T]):
 
     @property
     def text(self) -> str:
-        """The payload's JSON text, byte for byte. Use it for decimals that a float would round."""
+        """The payload's JSON text, byte for byte."""
         return self._source.text_of(self._popped)
 
     @property
@@ -136,13 +148,14 @@ class Message(Generic[T]):
     def cancelled(self) -> threading.Event:
         """Set when the work should end: after a lost lease, `handler_timeout`, or the `timeout` of a stop.
 
-        A handler that then ends early must raise, because returning completes the message. An `async def` handler
-        also has its task cancelled.
+        If the handler then returns, its message is not completed. An `async def` handler also has its task cancelled.
         """
+        self._call.watched = True
         return self._call.cancelled
 
     def raise_if_cancelled(self) -> None:
         """Raises the reason for `cancelled`, if there is one. Only a `HandlerTimeoutError` uses a retry."""
+        self._call.watched = True
         if self._call.reason:
             raise self._call.reason
 

@@ -120,12 +120,15 @@ class Queen:
     def ack_tx(self, connection: object, message: Message) -> None:
         """Completes a message, and the earlier ones of its partition, if and when your transaction commits.
 
-        Call it first: it checks the lease and locks the cursor. The handler must raise unless the transaction has
-        committed.
+        Call it first: it checks the lease and locks the cursor. The message fails if its handler returns without a
+        commit.
         """
         popped, source = origin(message)
-        while not source.note_sql_ack(popped, sql.execute(connection, sql.ack(popped, source))):
-            pass
+        earlier = source.expect_ack(popped)
+        if not sql.execute(connection, sql.ack(popped, earlier)) and earlier:
+            source.require_committed(earlier)
+            sql.execute(connection, sql.ack(popped))
+        source.note_sql_ack(popped, earlier)
 
     def configure(self, queue: str, **options: Unpack[QueueOptions]) -> QueueOptions:
         """Sets the given options of a queue, keeps the others, and returns them all. None restores a default."""
@@ -136,8 +139,6 @@ class Queen:
             given[member] = (
                 math.ceil(round(check.seconds(name, value) * units, 6)) if units and value is not None else value
             )
-        if given.get("retryDelay") is not None:
-            given.setdefault("retryDelayActive", True)  # The broker takes exactly a second for its inactive default.
         body = {"queue": check.name("the queue", queue), "mode": "merge", "options": given}
         response = self._transport.send("POST", "/api/v1/configure", encode(body)).json
         for warning in response.get("warnings") or ():

@@ -25,9 +25,7 @@ class QueueOptions(TypedDict, total=False):
     retry_limit: int | None
     """How often a message is redelivered after failed, per group. The next failure gives it up."""
     retry_delay: float | timedelta | None
-    """How long the partition waits after a failed ack, if retryDelayActive is true."""
-    retry_delay_active: bool | None
-    """Turns retryDelay on. If you omit it, a retryDelay other than 1000 sets it."""
+    """How long the partition waits after a failed ack. 0 means not at all."""
     retry_backoff: float | None
     """Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter."""
     retry_max_delay: float | timedelta | None
@@ -42,8 +40,6 @@ class QueueOptions(TypedDict, total=False):
     """The same as deadLetterQueue. Either one is enough."""
     max_size: int | None
     """With this many messages pending, pushes are rejected with 429. The limit is soft, and 0 means none."""
-    max_size_active: bool | None
-    """false keeps maxSize from taking effect. Responses have it only then."""
     retention_enabled: bool | None
     """Turns retentionSeconds and completedRetentionSeconds on."""
     retention_seconds: float | timedelta | None
@@ -55,9 +51,7 @@ class QueueOptions(TypedDict, total=False):
     encryption_enabled: bool | None
     """Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY. Once it is on, only a request of its own switches it off."""
     priority: int | None
-    """Has no effect and may be negative. Use fairnessWeights or separate queues instead."""
-    ttl: float | timedelta | None
-    """Has no effect. Use retentionSeconds or maxWaitTimeSeconds instead."""
+    """A pop by namespace or task takes from the queues with the highest priority first."""
     partition_idle_seconds: float | timedelta | None
     """Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS."""
     fairness_separator: str | None
@@ -77,7 +71,6 @@ API_OPTIONS: dict[str, tuple[str, int | None]] = {
     "min_pop_wait_time": ("minPopWaitTime", 1000),
     "retry_limit": ("retryLimit", None),
     "retry_delay": ("retryDelay", 1000),
-    "retry_delay_active": ("retryDelayActive", None),
     "retry_backoff": ("retryBackoff", None),
     "retry_max_delay": ("retryMaxDelay", 1000),
     "max_deliveries": ("maxDeliveries", None),
@@ -85,14 +78,12 @@ API_OPTIONS: dict[str, tuple[str, int | None]] = {
     "dead_letter_queue": ("deadLetterQueue", None),
     "dlq_after_max_retries": ("dlqAfterMaxRetries", None),
     "max_size": ("maxSize", None),
-    "max_size_active": ("maxSizeActive", None),
     "retention_enabled": ("retentionEnabled", None),
     "retention_seconds": ("retentionSeconds", 1),
     "completed_retention_seconds": ("completedRetentionSeconds", 1),
     "max_wait_time_seconds": ("maxWaitTimeSeconds", 1),
     "encryption_enabled": ("encryptionEnabled", None),
     "priority": ("priority", None),
-    "ttl": ("ttl", 1),
     "partition_idle_seconds": ("partitionIdleSeconds", 1),
     "fairness_separator": ("fairnessSeparator", None),
     "fairness_weights": ("fairnessWeights", None),

@@ -87,7 +87,9 @@ class _Recording(httpx.BaseTransport):
             return {"reason": "duplicate"}
         keys = dict(self._keys)
         written = [self._key(keys, operation) for operation in kv]
-        if any(each.get("required") and not result["applied"] for each, result in zip(kv, written, strict=True)):
+        beside = bool(operations or timers)
+        required = [each.get("required", beside and (each["op"] == "incr" or "expect" in each)) for each in kv]
+        if any(needed and not result["applied"] for needed, result in zip(required, written, strict=True)):
             return {"reason": "kv_precondition"}
         self._keys = keys
         self.operations += [operation for operation in kv if operation["op"] != "get"]

@@ -49,8 +49,11 @@ class ThreadRunner:
 
     def _serve(self, claim: Claim) -> None:
         dispatcher = self._dispatcher
-        while (call := dispatcher.begin(claim)) and dispatcher.finish(claim, call, self._invoke(claim, call)):
-            pass
+        while call := dispatcher.begin(claim):
+            error = self._invoke(claim, call)
+            claim.confirm(call)
+            if not dispatcher.finish(claim, call, error):
+                return
 
     def _invoke(self, claim: Claim, call: Call) -> BaseException | None:
         settings, token = self._dispatcher.settings, handling.set(claim)
@@ -120,7 +123,12 @@ class TaskRunner:
         self._tasks[task] = None
         if not (call := dispatcher.begin(claim)):
             return
-        call.on_cancel = partial(self._loop.call_soon_threadsafe, task.cancel)
+
+        def interrupt() -> None:
+            call.watched = True  # The handler may catch the CancelledError and return.
+            task.cancel()
+
+        call.on_cancel = partial(self._loop.call_soon_threadsafe, interrupt)
         error = await self._invoke(claim, call)
         if isinstance(error, asyncio.CancelledError) and not call.reason:
             # asyncio.run cancels all tasks at its end, and the consumer learns of that within one turn.
@@ -132,7 +140,18 @@ class TaskRunner:
         while call.reason and not call.unsettled.locked() and _thread_runs(error):
             with suppress(asyncio.CancelledError):
                 await asyncio.sleep(_THREAD_POLL)
-        if dispatcher.finish(claim, call, error):
+        if claim.awaits_commit(call):
+            # The check is a request, which must not block the loop.
+            dispatcher.spawn(partial(self._confirm, claim, call, error))
+        else:
+            self._finish(claim, call, error)
+
+    def _confirm(self, claim: Claim, call: Call, error: BaseException | None) -> None:
+        claim.confirm(call)
+        self._finish(claim, call, error)
+
+    def _finish(self, claim: Claim, call: Call, error: BaseException | None) -> None:
+        if self._dispatcher.finish(claim, call, error):
             self.serve(claim)
 
     async def _invoke(self, claim: Claim, call: Call) -> BaseException | None:

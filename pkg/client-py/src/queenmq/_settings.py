@@ -32,7 +32,7 @@ class ConsumeOptions(TypedDict, total=False):
     """How long a consumer that crashes blocks its partitions. It is renewed while handlers run. The default is 60."""
     backoff: check.Seconds | Callable[[int], check.Seconds] | None
     """How long a partition waits after a failure, or a function of the failed attempt that returns it. The default is
-    the queue's `retry_delay` if that is active, and otherwise a second, doubling up to 5 minutes."""
+    the queue's `retry_delay` if it has one, and otherwise a second, doubling up to 5 minutes."""
     handler_timeout: check.Seconds | None
     """Cancels the handler, and fails the message unless the handler then succeeds. The default is no limit."""
     batch_size: int

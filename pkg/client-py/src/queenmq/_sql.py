@@ -10,15 +10,16 @@ from typing import Any, NamedTuple
 
 from ._errors import ForbiddenError, InvalidInputError, LeaseLostError
 from ._json import encode
-from ._message import Popped, Source
+from ._message import Popped
 from ._outgoing import Outgoing
 
 # Every parameter is text, which all drivers pass in the same way.
 _SEND = """SELECT queen.send(?, ?::jsonb, ?, ?, ?::jsonb,
   COALESCE(clock_timestamp() + ?::bigint * interval '1 millisecond', ?::timestamptz))::text"""
-# It returns the id of its transaction, or does nothing and returns "" if that of the handler before has not committed.
-_ACK = """SELECT CASE WHEN pg_xact_status(?::xid8) <> 'committed' THEN ''
-  ELSE queen.ack(?::uuid, ?, ?, ?::bigint)::text || pg_current_xact_id() END"""
+# The setting names the last ack of this transaction that still stands. If that is not the earlier message in the first
+# parameter, the statement does nothing and returns "".
+_ACK = """SELECT CASE WHEN ? <> COALESCE(current_setting('queen.last_ack', true), '') THEN ''
+  ELSE queen.ack(?::uuid, ?, ?, ?::bigint)::text || set_config('queen.last_ack', ?, true) END"""
 
 
 class Statement(NamedTuple):
@@ -42,9 +43,9 @@ def send(message: Outgoing) -> Statement:
     return Statement(_SEND, values)
 
 
-def ack(popped: Popped, source: Source) -> Statement:
+def ack(popped: Popped, earlier: Popped | None = None) -> Statement:
     address = [popped["partitionId"], popped["consumerGroup"], popped["leaseId"], str(popped["offset"])]
-    return Statement(_ACK, [source.earlier_xid(), *address])
+    return Statement(_ACK, [earlier["id"] if earlier else None, *address, popped["id"]])
 
 
 def execute(connection: Any, statement: Statement) -> str:

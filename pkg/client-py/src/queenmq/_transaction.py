@@ -33,7 +33,8 @@ class TransactionResult:
 class Transaction:
     """Collects work that commits at the end of its `with` block. The methods take the arguments of those of `Queen`.
 
-    With `required=True`, everything is rolled back unless that write of a key is applied.
+    With `required=True`, everything is rolled back unless that write of a key is applied. That is the default for a
+    write with a condition beside other operations, and `required=False` lets the rest commit without it.
     """
 
     result: TransactionResult
@@ -42,6 +43,8 @@ class Transaction:
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
         self._acks: list[tuple[Popped, Source]] = []
+        # Messages that this transaction's acks would complete in place of an earlier transaction.
+        self._earlier: list[tuple[Popped, Source]] = []
         self._pushes: list[Outgoing] = []
         self._keys: list[str] = []
         self._timers: list[str] = []
@@ -49,7 +52,11 @@ class Transaction:
 
     def ack(self, message: Message) -> None:
         """Completes a message that a handler was given, and the earlier ones of its partition."""
-        self._add(self._acks, origin(message))
+        popped, source = origin(message)
+        self._add(self._acks, (popped, source))
+        earlier = source.expect_ack(popped)
+        if earlier and not any(each is earlier for each, _ in self._acks):
+            self._earlier.append((earlier, source))
 
     def push(self, queue: str, data: object, **options: Unpack[MessageOptions]) -> None:
         """A `transaction_id` that the partition already has rolls the transaction back."""
@@ -61,18 +68,20 @@ class Transaction:
         key: check.Name,
         value: object,
         *,
-        required: bool = False,
+        required: bool | None = None,
         **options: Unpack[keys.PutOptions],
     ) -> None:
         self._add(self._keys, keys.put(namespace, key, value, options, required))
 
     def incr_key(
-        self, namespace: str, key: check.Name, *, required: bool = False, **options: Unpack[keys.IncrOptions]
+        self, namespace: str, key: check.Name, *, required: bool | None = None, **options: Unpack[keys.IncrOptions]
     ) -> None:
         self._add(self._keys, keys.incr(namespace, key, options, required))
 
-    def delete_key(self, namespace: str, key: check.Name, *, expect: int | None = None, required: bool = False) -> None:
-        self._add(self._keys, keys.operation("delete", namespace, key, expect=expect, required=required or None))
+    def delete_key(
+        self, namespace: str, key: check.Name, *, expect: int | None = None, required: bool | None = None
+    ) -> None:
+        self._add(self._keys, keys.operation("delete", namespace, key, expect=expect, required=required))
 
     def set_timer(
         self, queue: str, key: check.Name, data: object, *, delay: check.Seconds, **options: Unpack[MessageOptions]
@@ -96,6 +105,8 @@ class Transaction:
             self.result = TransactionResult()
             return
         body = '{{"operations":[{}],"kv":[{}],"timers":[{}]}}'.format(*lists)
+        for popped, source in self._earlier:
+            source.require_committed(popped)
         for popped, source in self._acks:
             source.note_own_ack(popped, False)
         began = monotonic()

@@ -107,8 +107,11 @@ class _Sample:
     def note_own_ack(self, popped: Popped, committed: bool) -> None:
         pass
 
-    def earlier_xid(self) -> None:
+    def note_sql_ack(self, popped: Popped, earlier: Popped | None) -> None:
+        pass
+
+    def expect_ack(self, popped: Popped) -> Popped | None:
         return None
 
-    def note_sql_ack(self, popped: Popped, xid: str) -> bool:
-        return True
+    def require_committed(self, popped: Popped) -> None:
+        pass

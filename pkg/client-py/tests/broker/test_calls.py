@@ -11,7 +11,7 @@ from queenmq import InvalidInputError, RollbackError
 def test_configure_merges_and_counts_in_seconds(queen, name):
     queen.configure(name, retry_delay=1, namespace="shop", lease_time=timedelta(minutes=2))
     options = queen.configure(name, retry_limit=9, retry_max_delay=1.1)
-    given = {"retry_delay": 1, "retry_delay_active": True, "namespace": "shop", "lease_time": 120, "retry_limit": 9}
+    given = {"retry_delay": 1, "namespace": "shop", "lease_time": 120, "retry_limit": 9}
     assert options.items() >= (given | {"retry_max_delay": 1.1}).items()
     assert queen.request("GET", f"/api/v1/resources/queues/{name}")["options"]["retryMaxDelay"] == 1100
     assert queen.configure(name, retry_limit=None)["retry_limit"] == 3

@@ -62,7 +62,7 @@ describe("with a broker", { concurrency: true }, () => {
     const defaults = await queen.configure(queue, {});
     await queen.configure(queue, { retryLimit: 9, namespace: "shop", retryDelay: 1000 });
     const merged = await queen.configure(queue, { leaseTime: 7 });
-    assert.deepEqual(merged, { ...defaults, retryLimit: 9, namespace: "shop", retryDelayActive: true, leaseTime: 7 });
+    assert.deepEqual(merged, { ...defaults, retryLimit: 9, namespace: "shop", retryDelay: 1000, leaseTime: 7 });
     assert.deepEqual(await queen.configure(queue, merged), merged);
     const nulls = { retryLimit: null, namespace: null, retryDelay: null, leaseTime: null };
     assert.deepEqual(await queen.configure(queue, nulls), defaults);
