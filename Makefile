@@ -460,6 +460,7 @@ install-test: $(BIN)/packager $(LIBRARY_TOOLS) ## Install the release files and 
 .PHONY: pin
 pin: ## Make the installable modules require their siblings at the last commit
 	go run ./services/tests/cmd/pin
+	cd $(COMPARE) && GOWORK=off go mod tidy
 
 $(BIN)/image: $(wildcard $(IMAGE)/*.go) $(IMAGE)/go.mod $(IMAGE)/go.sum
 	@mkdir -p $(BIN)

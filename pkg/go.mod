@@ -19,6 +19,7 @@ require (
 	github.com/prometheus/client_model v0.6.3
 	github.com/prometheus/common v0.72.0
 	github.com/prometheus/otlptranslator v1.0.0
+	github.com/queenmq/queen/pkg/client v0.0.0-20270105182436-26faa559cff1
 	github.com/queenmq/queen/sql v0.0.0-20270105182436-26faa559cff1
 	github.com/robfig/cron/v3 v3.0.1
 	github.com/stretchr/testify v1.12.1
@@ -100,4 +101,7 @@ require (
 	google.golang.org/grpc v1.84.0 // indirect
 )
 
-replace github.com/queenmq/queen/sql => ../sql
+replace (
+	github.com/queenmq/queen/pkg/client => ./client
+	github.com/queenmq/queen/sql => ../sql
+)

@@ -31,7 +31,7 @@ func unconfirmed(value string, all map[string]string) bool {
 
 func risks() []risk {
 	return []risk{
-		{"synchronous_commit", unconfirmed, "a failover or a crash of PostgreSQL can lose messages that were confirmed; set it to on", true},
+		{"synchronous_commit", unconfirmed, "a failover or a crash of PostgreSQL can lose messages that were confirmed; unset QUEEN_KEEP_SYNCHRONOUS_COMMIT", true},
 		{"fsync", off, "a crash of the machine can lose confirmed messages and corrupt the database; set it to on", true},
 		{
 			"server_encoding", func(value string, _ map[string]string) bool { return value != "UTF8" },

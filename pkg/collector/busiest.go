@@ -18,7 +18,7 @@ func (t *Traffic) moved() int64 { return t.Pushed + t.Popped + t.Acked }
 
 // trafficOf extracts the traffic from n.
 func trafficOf(n *Counts) Traffic {
-	return Traffic{Pushed: n.PushMessages, Popped: n.PopMessages, Acked: n.AckSuccess + n.AckFailed}
+	return Traffic{Pushed: n.PushMessages, Popped: n.PopMessages, Acked: n.AckSuccess}
 }
 
 func (t *Traffic) sub(o *Traffic) {

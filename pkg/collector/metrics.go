@@ -63,7 +63,7 @@ func observeTotals(meter metric.Meter, c *Counters) error {
 		{"queen.process.pop_requests", "Pop requests handled by this process.", func(n *Counts) int64 { return n.PopRequests }},
 		{"queen.process.pop_messages", "Messages delivered by this process.", func(n *Counts) int64 { return n.PopMessages }},
 		{"queen.process.ack_requests", "Requests with acks handled by this process.", func(n *Counts) int64 { return n.AckRequests }},
-		{"queen.process.ack_messages", "Acks processed by this process, including rejected ones.", func(n *Counts) int64 { return n.AckSuccess + n.AckFailed }},
+		{"queen.process.ack_messages", "Acks of this process that had an effect.", func(n *Counts) int64 { return n.AckSuccess }},
 	}
 	all := make([]metric.Observable, len(counters))
 	observers := make([]metric.Int64ObservableCounter, len(counters))

@@ -51,8 +51,7 @@ func (p *Pool) Limit(n int) { p.batch.limit = n }
 // Wrap wraps the pool's transport.
 func (p *Pool) Wrap(wrap func(memberlist.Transport) memberlist.Transport) { p.wrap = wrap }
 
-// Name returns the member name. Accept injects a payload as if memberlist had received it.
-func (p *Pool) Name() string          { return p.name }
+// Accept injects a payload as if memberlist had received it.
 func (p *Pool) Accept(payload []byte) { p.accept(payload) }
 
 // Peer parses one entry of the peer list.

@@ -4,14 +4,19 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 
 	"github.com/queenmq/queen/pkg/logging"
 )
+
+// departedFor is how long Names includes a member that has left or failed, because its sessions in the database end later.
+const departedFor = 10 * time.Second
 
 // member is another process in the pool. node is a copy, because memberlist mutates the original.
 type member struct {
@@ -26,8 +31,9 @@ type member struct {
 
 // members is the set of live peers. Readers use a snapshot and take no lock.
 type members struct {
-	mu     sync.Mutex // protects byName and writes to list and wanted; taken after memberlist's lock
+	mu     sync.Mutex // protects byName, leftAt and writes to list and wanted; taken after memberlist's lock
 	byName map[string]member
+	leftAt map[string]time.Time // by name, for at least departedFor
 	list   atomic.Pointer[[]member]
 	wanted atomic.Uint32 // bit set of the kinds that at least one member uses
 }
@@ -44,14 +50,17 @@ func (m *members) set(name string, to *member) (known bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.byName == nil {
-		m.byName = make(map[string]member)
+		m.byName, m.leftAt = make(map[string]member), make(map[string]time.Time)
 	}
 	old, known := m.byName[name]
 	if delete(m.byName, name); to != nil {
 		to.replaced = old.replaced
 		m.markReplaced(to)
 		m.byName[name] = *to
+	} else if known {
+		m.leftAt[name] = time.Now()
 	}
+	maps.DeleteFunc(m.leftAt, func(_ string, at time.Time) bool { return time.Since(at) > departedFor })
 	list := make([]member, 0, len(m.byName))
 	var wanted uint32
 	for _, other := range m.byName {
@@ -111,6 +120,23 @@ func (p *Pool) left(n *memberlist.Node) {
 	case p.lost <- struct{}{}: // trigger discovery
 	default:
 	}
+}
+
+// Name returns the member name of this process, which no other run has.
+func (p *Pool) Name() string { return p.name }
+
+// Names returns the names of the other members, and of those that have just left.
+func (p *Pool) Names() []string {
+	m := &p.members
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	names := slices.Collect(maps.Keys(m.byName))
+	for name, at := range m.leftAt {
+		if time.Since(at) <= departedFor {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // Count returns the number of other members with the given role.

@@ -71,6 +71,8 @@ type Config struct {
 	PoolSize int `envconfig:"DB_POOL_SIZE" default:"40"`
 	// StatementTimeout is the timeout of one call to Do, in milliseconds.
 	StatementTimeout int `envconfig:"QUEEN_STMT_TIMEOUT_MS" default:"30000"`
+	// KeepSynchronousCommit leaves synchronous_commit as the server, the database or the role sets it.
+	KeepSynchronousCommit bool `envconfig:"QUEEN_KEEP_SYNCHRONOUS_COMMIT" default:"false"`
 
 	// ApplicationName appears in pg_stat_activity, unless URL has a name. The default is "queen".
 	ApplicationName string `ignored:"true"`

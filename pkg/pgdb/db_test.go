@@ -40,6 +40,23 @@ func TestSessionsHaveTheirSettings(t *testing.T) {
 	}
 }
 
+func TestSynchronousCommitIsRaisedAndNeverLowered(t *testing.T) {
+	t.Parallel()
+	cfg := pgtest.Empty(t)
+	admin := open(t, cfg)
+	name := mustGet(t, admin, "SELECT current_database()::text")
+	for stored, want := range map[string]string{"off": "on", "local": "on", "remote_write": "on", "remote_apply": "remote_apply"} {
+		require.NoError(t, admin.Do(t.Context(), "set", func(ctx context.Context, conn *pgx.Conn) error {
+			_, err := conn.Exec(ctx, "ALTER DATABASE "+name+" SET synchronous_commit = "+stored)
+			return err
+		}))
+		require.Equal(t, want, mustGet(t, open(t, cfg), "SHOW synchronous_commit"))
+		kept := cfg
+		kept.KeepSynchronousCommit = true
+		require.Equal(t, stored, mustGet(t, open(t, kept), "SHOW synchronous_commit"))
+	}
+}
+
 // busy returns the number of statements that the server is running for the application.
 func busy(t *testing.T, witness *pgdb.DB, application string) string {
 	t.Helper()

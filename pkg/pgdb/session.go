@@ -35,8 +35,7 @@ func optionalSettings() []string {
 }
 
 // pinned sets the parameters that our SQL or the driver relies on, overriding any server, database
-// or role defaults. Two settings are left to the operator: default_transaction_read_only, which
-// fences a demoted primary, and synchronous_commit.
+// or role defaults. It leaves out default_transaction_read_only, which fences a demoted primary.
 const pinned = `SET default_transaction_isolation = 'read committed'; SET default_transaction_deferrable = off;
 	SET standard_conforming_strings = on; SET backslash_quote = safe_encoding; SET array_nulls = on;
 	SET transform_null_equals = off; SET quote_all_identifiers = off;
@@ -44,6 +43,12 @@ const pinned = `SET default_transaction_isolation = 'read committed'; SET defaul
 	SET bytea_output = hex; SET extra_float_digits = 1;
 	SET lock_timeout = 0; SET idle_session_timeout = 0; SET exit_on_error = off; SET client_min_messages = warning;
 	SET plpgsql.extra_errors = 'none'; SET plpgsql.extra_warnings = 'none'; SET plpgsql.check_asserts = on;`
+
+// durableCommits raises synchronous_commit to on. A crash can lose a commit with off, a failover with local, and a
+// failover with a crash of the standby's machine with remote_write. It also sets a value that is high
+// enough, because a reload of the server's configuration could lower one that the session has not set.
+const durableCommits = `SELECT set_config('synchronous_commit',
+	CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, FALSE);`
 
 // catalogFirst keeps other schemas from shadowing built-in functions and types, which is possible
 // if search_path lists pg_catalog explicitly. The rest of the path is kept for the operator's
@@ -71,6 +76,9 @@ var ErrReplicaRole = errors.New("session_replication_role is replica, which swit
 func (c Config) sessionSettings(serverEncoding string) string {
 	var b strings.Builder
 	b.WriteString(pinned + catalogFirst + noTransactionTimeout + originRole)
+	if !c.KeepSynchronousCommit {
+		b.WriteString(durableCommits)
+	}
 	// A database in another encoding holds our text unconverted. Converting would change
 	// every stored name that is not ASCII, and reject most characters.
 	if serverEncoding == "UTF8" {

@@ -82,28 +82,24 @@ func TestReplacingOptionsResetsOnlyThoseThatTheCallerKnows(t *testing.T) {
 		require.NoError(t, err)
 		return doc
 	}
-	type options struct{ ExampleSize, LeaseTime, MaxDeliveries int }
-	type result struct {
-		Options     options
-		SwitchedOff map[string]int
-	}
+	type options struct{ ExampleSize, LeaseTime, RetryMaxDelay int }
+	type result struct{ Options options }
 	decode := func(doc []byte) (r result) {
 		require.NoError(t, json.Unmarshal(doc, &r))
 		return r
 	}
-	limitOff := map[string]int{"maxDeliveries": 4}
 	for name, c := range map[string]struct {
 		replace func(queue string) []byte
 		want    result
 	}{
-		"generation 5":          {through(`configure_queue_v1($1, '{}', $2)`), result{options{50, 300, 4}, nil}},
-		"generations 6 and 7":   {through(`configure_queue_v2($1, '{}', $2)`), result{options{50, 300, 0}, limitOff}},
-		"this build":            {thisBuild, result{options{50, 300, 0}, limitOff}},
-		"knows only the option": {through(`configure_queue_v3($1, '{}', $2, '{exampleSize}')`), result{options{7, 9, 4}, nil}},
-		"knows a later option":  {through(`configure_queue_v3($1, '{}', $2, '{exampleSize,leaseTime,later}')`), result{options{7, 300, 4}, nil}},
+		"generation 5":          {through(`configure_queue_v1($1, '{}', $2)`), result{options{50, 300, 4}}},
+		"generations 6 and 7":   {through(`configure_queue_v2($1, '{}', $2)`), result{options{50, 300, 300000}}},
+		"this build":            {thisBuild, result{options{50, 300, 300000}}},
+		"knows only the option": {through(`configure_queue_v3($1, '{}', $2, '{exampleSize}')`), result{options{7, 9, 4}}},
+		"knows a later option":  {through(`configure_queue_v3($1, '{}', $2, '{exampleSize,leaseTime,later}')`), result{options{7, 300, 4}}},
 	} {
-		require.Equal(t, result{Options: options{7, 300, 0}}, decode(c.replace(name)), "%s: a new queue has every default", name)
-		through(`configure_queue_v3($1, '{"exampleSize": 50, "leaseTime": 9, "maxDeliveries": 4}', $2, '{}')`)(name)
+		require.Equal(t, result{Options: options{7, 300, 300000}}, decode(c.replace(name)), "%s: a new queue has every default", name)
+		through(`configure_queue_v3($1, '{"exampleSize": 50, "leaseTime": 9, "retryMaxDelay": 4}', $2, '{}')`)(name)
 		require.Equal(t, c.want, decode(c.replace(name)), name)
 	}
 }

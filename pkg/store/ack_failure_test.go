@@ -24,7 +24,7 @@ func (b *bench) failing(queue, options string) uuid.UUID {
 // leaseAgain gives worker "w" the offsets up to 4, without regard to a wait.
 func (b *bench) leaseAgain(pid uuid.UUID) {
 	b.t.Helper()
-	b.exec(`UPDATE queen.log_consumers SET worker_id = 'w', lease_expires_at = now() + interval '1 minute', batch_end = 4,
+	b.exec(`UPDATE queen.log_consumers SET delivered_end = 4, worker_id = 'w', lease_expires_at = now() + interval '1 minute', batch_end = 4,
 		attempt_offset = committed + 1, attempt_count = attempt_count + 1, retry_at = NULL WHERE partition_id = $1`, pid)
 }
 
@@ -80,7 +80,7 @@ func TestRetryDelayHasJitterOnlyWithBackoffAndNeverOverflows(t *testing.T) {
 		lowest, highest  int
 		differentAtLeast int
 	}{
-		"flat":   {`{"retryDelay": 5000}`, 7, 5000, 5000, 1},
+		"flat":   {`{"retryDelay": 5000, "retryBackoff": 1}`, 7, 5000, 5000, 1},
 		"jitter": {`{"retryDelay": 5000, "retryBackoff": 2}`, 1, 9000, 11000, 50},
 		"huge":   {`{"retryDelay": 2147483647, "retryBackoff": 1000000, "retryMaxDelay": 2147483647}`, 2147483647, 2147483647, 2147483647, 1},
 		"zero":   {`{"retryDelay": 0, "retryBackoff": 10}`, 5000, 0, 0, 1},
@@ -89,7 +89,7 @@ func TestRetryDelayHasJitterOnlyWithBackoffAndNeverOverflows(t *testing.T) {
 		b.configure(name, c.options, false)
 		var lowest, highest, different int
 		b.one([]any{&lowest, &highest, &different}, `SELECT min(d), max(d), count(DISTINCT d)
-			FROM (SELECT queen.log_retry_delay_v1(q, $2) AS d FROM queen.queues AS q, generate_series(1, 200) WHERE q.name = $1) AS x`, name, c.retries)
+			FROM (SELECT COALESCE(queen.log_retry_delay_v1(q, $2), 0) AS d FROM queen.queues AS q, generate_series(1, 200) WHERE q.name = $1) AS x`, name, c.retries)
 		require.GreaterOrEqual(t, lowest, c.lowest, name)
 		require.LessOrEqual(t, highest, c.highest, name)
 		require.GreaterOrEqual(t, different, c.differentAtLeast, name)
@@ -99,7 +99,7 @@ func TestRetryDelayHasJitterOnlyWithBackoffAndNeverOverflows(t *testing.T) {
 func TestWhichAcksMakeAPartitionWait(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	const active = `{"retryDelay": 5000, "retryMaxDelay": 6000}`
+	const active = `{"retryDelay": 5000, "retryBackoff": 1, "retryMaxDelay": 6000}`
 	week := store.AckFailure{Delay: 7 * 24 * time.Hour, HasDelay: true}
 	cases := map[string]struct {
 		options string
@@ -107,15 +107,15 @@ func TestWhichAcksMakeAPartitionWait(t *testing.T) {
 		failure store.AckFailure
 		want    time.Duration
 	}{
-		"inactive":              {`{}`, failed, store.AckFailure{}, 0},
-		"inactive with a delay": {`{}`, failed, week, week.Delay},
-		"active":                {active, failed, store.AckFailure{}, 5 * time.Second},
-		"above the ceiling":     {active, failed, week, week.Delay},
-		"a delay of zero":       {active, failed, store.AckFailure{HasDelay: true}, 0},
-		"retry":                 {active, retry, store.AckFailure{}, 0},
-		"retry with a delay":    {active, retry, week, week.Delay},
-		"dlq":                   {active, dlq, store.AckFailure{}, 0},
-		"no retry left":         {`{"retryDelay": 5000, "retryLimit": 0}`, failed, week, 0},
+		"no delay":             {`{"retryDelay": 0}`, failed, store.AckFailure{}, 0},
+		"only the ack has one": {`{"retryDelay": 0}`, failed, week, week.Delay},
+		"active":               {active, failed, store.AckFailure{}, 5 * time.Second},
+		"above the ceiling":    {active, failed, week, week.Delay},
+		"a delay of zero":      {active, failed, store.AckFailure{HasDelay: true}, 0},
+		"retry":                {active, retry, store.AckFailure{}, 0},
+		"retry with a delay":   {active, retry, week, week.Delay},
+		"dlq":                  {active, dlq, store.AckFailure{}, 0},
+		"no retry left":        {`{"retryDelay": 5000, "retryLimit": 0}`, failed, week, 0},
 	}
 	for name, c := range cases {
 		pid := b.failing(name, c.options)
@@ -143,9 +143,9 @@ func TestLateAcksDoNotPassAWaitingMessage(t *testing.T) {
 		options string
 		status  store.AckStatus
 	}{
-		"delay":          {`{"retryDelay": 60000}`, failed},
-		"halt":           {`{"onExhausted": "halt"}`, failed},
-		"halt and retry": {`{"onExhausted": "halt"}`, retry},
+		"delay":    {`{"retryDelay": 60000}`, failed},
+		"no delay": {`{"retryDelay": 0}`, failed},
+		"retry":    {`{}`, retry},
 	}
 	for name, c := range cases {
 		pid := b.failing(name, c.options)
@@ -159,7 +159,7 @@ func TestLateAcksDoNotPassAWaitingMessage(t *testing.T) {
 		require.EqualValues(t, 1, b.state(pid, group).Committed, "an earlier message can be completed")
 		require.Equal(t, waiting, b.failure(pid))
 
-		require.True(t, b.ackID(pid, "", 2, ok).WaitEnded)
+		require.Equal(t, name == "delay", b.ackID(pid, "", 2, ok).WaitEnded)
 		require.Equal(t, failureState{}, b.failure(pid))
 		require.EqualValues(t, 3, b.ackID(pid, "", 3, ok).Offset)
 	}
@@ -187,7 +187,7 @@ func TestNoAckPassesAHaltedOrGivenUpMessage(t *testing.T) {
 	halted, givenUp := b.failing("halted", `{"retryLimit": 0, "onExhausted": "halt"}`), b.partitionOf("given up")
 	require.True(t, b.ackID(halted, "w", 2, failed).Halted)
 	b.cursorAt(givenUp, group, 0)
-	b.exec(`UPDATE queen.log_consumers SET expired_offset = 2, given_up_offset = 2 WHERE partition_id = $1`, givenUp)
+	b.exec(`UPDATE queen.log_consumers SET expired_offset = 2, given_up_offset = 2, delivered_end = 4 WHERE partition_id = $1`, givenUp)
 
 	for pid, why := range map[uuid.UUID]string{halted: "partition halted", givenUp: "maxDeliveries reached"} {
 		for _, id := range []uint64{2, 3} {

@@ -41,9 +41,9 @@ func (b *bench) cursorAt(pid uuid.UUID, group string, committed int64) {
 // before.
 func (b *bench) leased(pid uuid.UUID, group, worker string, committed, end int64) {
 	b.t.Helper()
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, batch_end, worker_id, lease_acquired_at,
+	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, batch_end, delivered_end, worker_id, lease_acquired_at,
 			lease_expires_at, batch_retry_count, attempt_offset, attempt_count, total_consumed)
-		VALUES ($1, $2, $3::bigint, $4, $5, now(), now() + interval '1 minute', 1, $3::bigint + 1, 2, 10)`, pid, group, committed, end, worker)
+		VALUES ($1, $2, $3::bigint, $4, $4, $5, now(), now() + interval '1 minute', 1, $3::bigint + 1, 2, 10)`, pid, group, committed, end, worker)
 }
 
 func (b *bench) expireLease(pid uuid.UUID, group string) {

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 )
 
@@ -117,6 +118,23 @@ func (s *Store) AckItems(ctx context.Context, a AckItems) (AckReport, error) {
 		return AckReport{}, err
 	}
 	return v.report(), nil
+}
+
+// LateFailures is the result of AckLate.
+type LateFailures struct {
+	// Offsets is aligned with the items, or nil. It has those of the messages that were completed implicitly.
+	Offsets []*int64
+	// Purged is a range that the caller must search itself for the items that have NoOffset.
+	Purged OffsetRange
+}
+
+// AckLate examines failures that an ack has reported without effect (log_ack_late_v1).
+func (s *Store) AckLate(ctx context.Context, at CursorKey, worker string, hashes [][16]byte, offsets []int64) (out LateFailures, err error) {
+	text, err := s.ackJSON(ctx, "late ack", `SELECT queen.log_ack_late_v1($1, $2, $3, $4, $5)`, at.PartitionID, at.Group, worker, split(hashes), offsets)
+	if err == nil {
+		err = json.Unmarshal(text, &out)
+	}
+	return out, err
 }
 
 func (v ackResult) report() AckReport {

@@ -73,6 +73,7 @@ func TestGeneration5ProceduresCountRepeatedIDs(t *testing.T) {
 	b.one([]any{&raw}, `SELECT queen.log_ack_completed_v1($1, $2, 'w', $3)`, pid, group, hash(5))
 	require.Equal(t, finished(3, 13), b.state(pid, group))
 
+	b.exec(`UPDATE queen.log_consumers SET delivered_end = 4`)
 	out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(5, 5), nil)
 	require.NoError(t, err)
 	require.Equal(t, store.AckOutcome{OK: true, Acked: 1, Offset: 4}, out, "without a batch")

@@ -179,7 +179,12 @@ func TestAckWithoutALease(t *testing.T) {
 		b := setup(t)
 		pid := b.partition()
 		b.leased(pid, group, "w", 0, 4)
-		out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(5, 4), statuses(ok, ok))
+		out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(4), statuses(ok))
+		require.NoError(t, err)
+		require.Zero(t, out.Acked, "message 1 has failed and is not named")
+		require.Equal(t, held(0, 10, 1), b.state(pid, group))
+
+		out, err = b.store.AckByHash(t.Context(), pid, group, "", hashes(5, 4, 1), statuses(ok, ok, ok))
 		require.NoError(t, err)
 		require.Equal(t, store.AckOutcome{OK: true, Acked: 4, Offset: 4, Released: true, Unresolved: []int{0}}, out)
 		require.Equal(t, finished(4, 14), b.state(pid, group))
@@ -190,26 +195,28 @@ func TestAckWithoutALease(t *testing.T) {
 		pid := b.partition()
 		b.leased(pid, group, "w", 0, 4)
 		b.expireLease(pid, group)
-		out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(4), statuses(ok))
+		out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(1, 4), statuses(ok, ok))
 		require.NoError(t, err)
 		require.True(t, out.Released)
 		require.Equal(t, finished(4, 14), b.state(pid, group))
 	})
-	t.Run("without a batch is not bounded above, and signals only stop the cursor", func(t *testing.T) {
+	t.Run("without a batch passes only delivered messages that it completes", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t)
 		pid := b.partition()
-		b.cursorAt(pid, group, 0)
+		b.cursorAt(pid, group, 1)
+		b.exec(`UPDATE queen.log_consumers SET delivered_end = 6`)
 		for _, status := range []store.AckStatus{failed, dlq, retry} {
-			out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(7, 3, 2), statuses(ok, status, ok))
+			out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(4, 3, 2), statuses(ok, status, ok))
 			require.NoError(t, err)
 			require.Equal(t, int64(2), out.Offset)
 			require.Equal(t, []bool{true, false, false, false}, []bool{out.OK, out.Released, out.DLQ, out.Dropped})
 		}
-		out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(7), statuses(ok))
+		out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(6, 4, 3), nil)
 		require.NoError(t, err)
-		require.Equal(t, store.AckOutcome{OK: true, Acked: 5, Offset: 7}, out)
-		require.Equal(t, finished(7, 7), b.state(pid, group))
+		require.Equal(t, store.AckOutcome{OK: true, Acked: 2, Offset: 4}, out)
+		require.Contains(t, b.ackID(pid, "", 7, ok).Error, "has not received the message")
+		require.Equal(t, finished(4, 3), b.state(pid, group))
 	})
 	t.Run("extends the holder's lease until the dead letter is stored", func(t *testing.T) {
 		t.Parallel()
@@ -271,15 +278,17 @@ func TestAckFindsIDsManyPagesAway(t *testing.T) {
 		SELECT $1, g * 2 - 1, g * 2, now(), decode(md5('x' || g) || lpad(to_hex(g), 32, '0'), 'hex') FROM generate_series(1, 3000) AS g`, pid)
 	b.exec(`UPDATE queen.log_partitions SET last_offset = 6000`)
 	b.cursorAt(pid, group, -1)
+	b.exec(`UPDATE queen.log_consumers SET delivered_end = 6000`)
 	ack := func(ids ...uint64) store.AckOutcome {
 		out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(ids...), nil)
 		require.NoError(t, err)
 		return out
 	}
-	require.Equal(t, store.AckOutcome{OK: true, Acked: 1001, Offset: 1000, Unresolved: []int{1}}, ack(500, 1<<40, 2))
-	require.Equal(t, store.AckOutcome{OK: true, Acked: 5000, Offset: 6000, Noop: []int{0}}, ack(1, 3000))
+	require.Equal(t, store.AckOutcome{OK: true, Offset: -1, Unresolved: []int{1}}, ack(500, 1<<40, 2))
+	b.exec(`UPDATE queen.log_consumers SET attempt_offset = 6000`)
+	require.Equal(t, store.AckOutcome{OK: true, Acked: 6001, Offset: 6000}, ack(1, 3000))
 	require.Equal(t, store.AckOutcome{OK: true, Offset: 6000, Noop: []int{0, 1, 3}, Unresolved: []int{2}}, ack(3000, 1, 1<<40, 1500))
-	require.Equal(t, ackState{Committed: 6000, Consumed: 6001}, b.state(pid, group))
+	require.Equal(t, ackState{Committed: 6000, AttemptOffset: new(int64(6000)), Consumed: 6001}, b.state(pid, group))
 }
 
 // A thousand hashes over many segments take one hash join over the batch, even with a plan that

@@ -262,8 +262,8 @@ func TestACursorThatMovesDuringTheSearch(t *testing.T) {
 			store.AckOutcome{OK: true, Acked: 1, Offset: 3, Noop: []int{0, 1}}, 3,
 		},
 		"all of the batch": {
-			`committed = 0, batch_end = 4`, `committed = 4, batch_end = NULL`, []uint64{1, 4, 6, 99},
-			store.AckOutcome{OK: true, Acked: 2, Offset: 6, Noop: []int{0, 1}, Unresolved: []int{3}}, 6,
+			`committed = 0, batch_end = 4`, `committed = 4, batch_end = NULL, delivered_end = 6`, []uint64{1, 4, 5, 99},
+			store.AckOutcome{OK: true, Acked: 1, Offset: 5, Noop: []int{0, 1}, Unresolved: []int{3}}, 5,
 		},
 		"leased anew": {
 			`committed = 4, batch_end = NULL`, `batch_end = 6`, []uint64{2, 5, 7},
@@ -274,8 +274,8 @@ func TestACursorThatMovesDuringTheSearch(t *testing.T) {
 			store.AckOutcome{OK: true, Acked: 1, Offset: 6, Noop: []int{0, 1, 2, 3}, Unresolved: []int{5}}, 6,
 		},
 		"moved back": {
-			`committed = 5, batch_end = NULL`, `committed = 2`, []uint64{1, 4, 99},
-			store.AckOutcome{OK: true, Acked: 2, Offset: 4, Noop: []int{0}, Unresolved: []int{2}}, 4,
+			`committed = 5, batch_end = NULL`, `committed = 2, delivered_end = 5`, []uint64{1, 3, 99},
+			store.AckOutcome{OK: true, Acked: 1, Offset: 3, Noop: []int{0}, Unresolved: []int{2}}, 3,
 		},
 		"leased for the first time": {
 			`committed = 0, batch_end = NULL`, `committed = 0, batch_end = 6`, []uint64{3},
@@ -364,19 +364,6 @@ func TestATransactionAcksWholeBatches(t *testing.T) {
 	require.Equal(t, store.TxReasonAckRejected, rejected.Reason)
 	require.Contains(t, rejected.Text, "batch partly committed")
 	require.EqualValues(t, 1, b.state(pid, "c").Committed)
-}
-
-// An ack without a lease may name a message that its own transaction pushes.
-func TestTransactionCanAckItsOwnPush(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	pid := b.partition()
-	b.cursorAt(pid, "g", 7)
-	_, err := b.store.Transaction(t.Context(), store.Transaction{
-		Tenant: store.DefaultTenant(), Pushes: []store.TxPush{txPush("q", "p", 500)}, Acks: []store.TxAck{txAck(pid, "g", "", 500)},
-	})
-	require.NoError(t, err)
-	require.EqualValues(t, 8, b.state(pid, "g").Committed)
 }
 
 func TestABatchIsNamedByItsHashes(t *testing.T) {

@@ -71,8 +71,7 @@ func TestDeprecatedConfigureResetsTheOptionsOfItsRelease(t *testing.T) {
 	b := setup(t)
 	everything, err := json.Marshal(with(b.nonDefaults(), map[string]any{"namespace": "n", "task": "t"}))
 	require.NoError(t, err)
-	// Both counts include maxSize but not its flag. Resetting retryDelay also resets retryDelayActive.
-	for function, want := range map[string]int64{"configure_queue_v1": 20, "configure_queue_v2": 24} {
+	for function, want := range map[string]int64{"configure_queue_v1": 15, "configure_queue_v2": 18} {
 		b.configure("q", string(everything), false)
 		b.exec(`SELECT queen.`+function+`('q', '{}', $1)`, store.DefaultTenant())
 		require.Equal(t, want, b.count(`SELECT count(*) FROM queen.queues AS q, queen.queue_option_table_v1() AS o

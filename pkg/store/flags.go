@@ -56,8 +56,11 @@ func (s *Store) SetFlags(ctx context.Context, flags map[Flag]bool) error {
 		values[i] = flags[key]
 	}
 	err := s.confirmed().db.Do(ctx, "set flags", func(ctx context.Context, conn *pgx.Conn) error {
-		_, err := conn.Exec(ctx, call, keys, values)
-		return err
+		// A server that has stalled would run a single statement later, after the caller has reported a failure.
+		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+			_, err := tx.Exec(ctx, call, keys, values)
+			return err
+		})
 	})
 	if err != nil {
 		return fmt.Errorf("record %v: %w", keys, err)

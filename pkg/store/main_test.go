@@ -38,7 +38,10 @@ type bench struct {
 func setup(t *testing.T) *bench {
 	t.Helper()
 	db := pgtest.New(t)
-	return &bench{t: t, db: db, store: store.New(db)}
+	b := &bench{t: t, db: db, store: store.New(db)}
+	// Most tests push to a new queue, and fail a message only to get it again or to make a dead letter.
+	b.exec(`ALTER TABLE queen.queues ALTER retry_limit SET DEFAULT 3, ALTER retry_delay SET DEFAULT 0, ALTER retry_backoff SET DEFAULT 1`)
+	return b
 }
 
 // exec runs a statement that must succeed.

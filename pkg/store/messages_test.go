@@ -388,7 +388,7 @@ func TestSegmentsAreReadWithinABudget(t *testing.T) {
 func TestTheStateOfAMessage(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.configure("one.two.three", `{"leaseTime":11,"retryLimit":5,"priority":2,"ttl":77,"retryDelay":9}`, false)
+	b.configure("one.two.three", `{"leaseTime":11,"retryLimit":5,"priority":2,"retryDelay":9}`, false)
 	pid := b.queued(segment("one.two.three", "p", 1, 2)).PartitionID
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at) VALUES
 		($1, 'a', 0, '2999-01-01Z'), ($1, '__QUEUE_MODE__', 1, now() - INTERVAL '1 hour')`, pid)
@@ -406,8 +406,8 @@ func TestTheStateOfAMessage(t *testing.T) {
 				map[string]any{"name": "a", "group": "a", "consumed": consumed, "leaseExpiresAt": "2999-01-01T00:00:00.000Z"},
 			},
 			"mode": map[string]any{"hasQueueMode": true, "busGroupsCount": 1, "type": "hybrid"},
-			"queueConfig": map[string]any{"leaseTime": 11, "retryLimit": 5, "priority": 2, "ttl": 77, "retryDelay": 9,
-				"retryDelayActive": true, "retryBackoff": 1, "retryMaxDelay": 300000, "maxDeliveries": 0, "onExhausted": "dlq"},
+			"queueConfig": map[string]any{"leaseTime": 11, "retryLimit": 5, "priority": 2, "ttl": 3600, "retryDelay": 9,
+				"retryBackoff": 2, "retryMaxDelay": 300000, "maxDeliveries": 0, "onExhausted": "dlq"},
 		})
 	}
 	require.JSONEq(t, want(0, "completed", nil, 0, true), state(0))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,10 +18,10 @@ import (
 )
 
 // everyOption returns an SQL expression's value for each row o of the option table, so that a new option needs no line
-// in these tests. It leaves out the labels and maxSizeActive, which the result of Configure has elsewhere or omits.
+// in these tests. It leaves out the labels, which the result of Configure has elsewhere.
 func (b *bench) everyOption(value string) (options map[string]any) {
 	b.t.Helper()
-	b.one([]any{&options}, `SELECT jsonb_object_agg(o.r_key, `+value+`) - '{namespace,task,maxSizeActive}'::TEXT[]
+	b.one([]any{&options}, `SELECT jsonb_object_agg(o.r_key, `+value+`) - '{namespace,task}'::TEXT[]
 		FROM queen.queue_option_table_v1() WITH ORDINALITY AS o`)
 	return options
 }
@@ -63,20 +64,24 @@ func TestConfigureReplacesOrMerges(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	everything := b.nonDefaults()
+	replaced := b.defaults()
+	for _, kept := range strings.Fields(`partitionIdleSeconds onExhausted maxSize maxDeliveries dedupWindowSeconds`) {
+		replaced[kept] = everything[kept]
+	}
 	cases := map[string]struct {
 		options         string
 		merge           bool
 		want            map[string]any
 		namespace, task string
 	}{
-		"replace resets what is omitted":     {`{"leaseTime": 9}`, false, with(b.defaults(), map[string]any{"leaseTime": 9.0}), "", ""},
-		"replace with nothing resets all":    {`{}`, false, b.defaults(), "", ""},
-		"null is the default when replacing": {`{"leaseTime": null, "namespace": null}`, false, b.defaults(), "", ""},
+		"replace resets what is omitted":     {`{"leaseTime": 9}`, false, with(replaced, map[string]any{"leaseTime": 9.0}), "", ""},
+		"replace with nothing":               {`{}`, false, replaced, "", ""},
+		"null is the default when replacing": {`{"leaseTime": null, "namespace": null}`, false, replaced, "", ""},
 		"merge keeps what is omitted":        {`{"leaseTime": 9, "task": "t2"}`, true, with(everything, map[string]any{"leaseTime": 9.0}), "n", "t2"},
 		"merge of nothing changes nothing":   {`{}`, true, everything, "n", "t"},
 		"null is the default when merging": {`{"leaseTime": null, "retentionEnabled": null, "namespace": null}`, true,
 			with(everything, map[string]any{"leaseTime": 300.0, "retentionEnabled": false}), "", "t"},
-		"a client cannot ask to merge":    {`{"_merge": true, "leaseTime": 9}`, false, with(b.defaults(), map[string]any{"leaseTime": 9.0}), "", ""},
+		"a client cannot ask to merge":    {`{"_merge": true, "leaseTime": 9}`, false, with(replaced, map[string]any{"leaseTime": 9.0}), "", ""},
 		"a client cannot forbid to merge": {`{"_merge": false}`, true, everything, "n", "t"},
 		"unknown keys are ignored":        {`{"replace": true, "retentionSinkHold": {}, "leasetime": 1}`, true, everything, "n", "t"},
 	}
@@ -91,7 +96,7 @@ func TestConfigureReplacesOrMerges(t *testing.T) {
 		require.Equal(t, []any{c.namespace, c.task}, []any{out["namespace"], out["task"]}, name)
 		require.Equal(t, first["queueId"], out["queueId"], name)
 		stored := object(t, get(b, name))["options"].(map[string]any)
-		require.Equal(t, with(c.want, map[string]any{"namespace": c.namespace, "task": c.task}), stored, "stored: %s", name)
+		require.Equal(t, with(c.want, map[string]any{"namespace": c.namespace, "task": c.task, "retryDelayActive": true}), stored, "stored: %s", name)
 	}
 }
 
@@ -105,11 +110,11 @@ func get(b *bench, queue string) []byte {
 func TestMergeIntoANewQueueTakesTheDefaults(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	require.Equal(t, with(b.defaults(), map[string]any{"ttl": 5.0}), b.configure("new", `{"ttl": 5}`, true)["options"])
+	require.Equal(t, with(b.defaults(), map[string]any{"priority": 5.0}), b.configure("new", `{"priority": 5}`, true)["options"])
 
 	b.queued(segment("pushed.in", "p", 1))
-	out := b.configure("pushed.in", `{"ttl": 5}`, true)
-	require.Equal(t, with(b.defaults(), map[string]any{"ttl": 5.0, "leaseTime": 60.0}), out["options"], "a pushed queue keeps its lease")
+	out := b.configure("pushed.in", `{"priority": 5}`, true)
+	require.Equal(t, with(b.defaults(), map[string]any{"priority": 5.0, "leaseTime": 60.0, "retryLimit": 3.0, "retryDelay": 0.0, "retryBackoff": 1.0}), out["options"], "a pushed queue keeps its lease")
 	require.Equal(t, []any{"pushed", "in"}, []any{out["namespace"], out["task"]})
 	require.EqualValues(t, 300, b.configure("pushed.in", ``, false)["options"].(map[string]any)["leaseTime"])
 }
@@ -158,7 +163,7 @@ func TestConfigureRejectsWrongValuesAndWritesNothing(t *testing.T) {
 		{`{"onExhausted": "drop"}`, "onExhausted", "dlq, halt"},
 		{`{"namespace": 5}`, "namespace", "string"},
 		{`{"task": ` + long + `}`, "task", "255"},
-		{`{"leaseTime": 9, "ttl": {}}`, "ttl", "integer"},
+		{`{"leaseTime": 9, "maxSize": {}}`, "maxSize", "integer"},
 		{`[1]`, "options", "object"},
 		{`null`, "options", "object"},
 		{`7`, "options", "object"},
@@ -192,7 +197,7 @@ func TestConcurrentConfigureCreatesOneQueue(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	options := []string{
-		"priority", "leaseTime", "retryLimit", "retryDelay", "maxSize", "ttl", "delayedProcessing", "windowBuffer",
+		"priority", "leaseTime", "retryLimit", "retryDelay", "maxSize", "delayedProcessing", "windowBuffer",
 	}
 	var group errgroup.Group
 	for _, key := range options {

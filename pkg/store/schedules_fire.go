@@ -49,12 +49,12 @@ func (s *Store) FireSchedules(ctx context.Context, now time.Time, limit int, pla
 			if err != nil || len(due) == 0 {
 				return err
 			}
-			return settleSchedules(ctx, tx, due, plan(due))
+			return s.settleSchedules(ctx, tx, due, plan(due))
 		})
 	})
 }
 
-func settleSchedules(ctx context.Context, tx pgx.Tx, due []DueSchedule, fires []ScheduleFire) error {
+func (s *Store) settleSchedules(ctx context.Context, tx pgx.Tx, due []DueSchedule, fires []ScheduleFire) error {
 	var (
 		tenants, ids             [][16]byte
 		queues, keys, errs, txns []string
@@ -64,6 +64,18 @@ func settleSchedules(ctx context.Context, tx pgx.Tx, due []DueSchedule, fires []
 		tenants, queues, keys = append(tenants, due[i].Tenant), append(queues, due[i].Queue), append(keys, due[i].Key)
 		times, errs, ids, txns = append(times, f.At), append(errs, f.Error), append(ids, f.MessageID), append(txns, f.TransactionID)
 	}
-	_, err := tx.Exec(ctx, `SELECT queen.log_schedules_fire_v1($1, $2, $3, $4, $5, $6, $7)`, tenants, queues, keys, times, errs, ids, txns)
-	return err
+	var batch pgx.Batch
+	if key := s.keyring().Current(); key != nil {
+		var place int
+		var payload []byte
+		rows, _ := tx.Query(ctx, `SELECT * FROM queen.log_schedules_in_the_clear_v1($1, $2, $3)`, tenants, queues, keys) // ForEachRow returns the error
+		if _, err := pgx.ForEachRow(rows, []any{&place, &payload}, func() error {
+			batch.Queue(`SELECT queen.log_schedule_seal_v1($1, $2, $3, $4)`, due[place].Tenant, queues[place], keys[place], key.Seal(nil, payload))
+			return nil
+		}); err != nil {
+			return err
+		}
+	}
+	batch.Queue(`SELECT queen.log_schedules_fire_v1($1, $2, $3, $4, $5, $6, $7)`, tenants, queues, keys, times, errs, ids, txns)
+	return tx.SendBatch(ctx, &batch).Close()
 }

@@ -18,7 +18,7 @@ type Cycle struct {
 	Sinks       []TxPush  `json:"-"`
 	Worker      string    `json:"worker"` // the lease that Ack requires
 	Ack         *CycleAck `json:"ack"`    // nil for an idle flush
-	// ReleaseLease commits the whole batch. Otherwise Ack commits a part of it and keeps the lease.
+	// ReleaseLease ends the lease. Ack then commits the whole batch, unless it names an earlier message.
 	ReleaseLease bool `json:"release_lease"`
 }
 
@@ -56,6 +56,7 @@ type CycleResult struct {
 	Ack       *struct {
 		Count    int  `json:"count"`
 		Released bool `json:"lease_released"`
+		Partial  bool `json:"partial"` // the lease has ended before the end of its batch
 	} `json:"ack_result"`
 	// Purged, unless it is empty, asks for the cycle again with the ids of these offsets in Ack.Old.
 	Purged OffsetRange `json:"-"`

@@ -162,7 +162,7 @@ func (t Transaction) encode(ctx context.Context, key *envelope.Key) ([]byte, err
 			acks[i].Digest = hex.EncodeToString(digests)
 		}
 	}
-	request := map[string]any{"pushes": pushes, "acks": acks, "_tenant": t.Tenant}
+	request := map[string]any{"pushes": pushes, "acks": acks, "_tenant": t.Tenant, "requireConditions": true}
 	for name, ops := range map[string]json.RawMessage{"kv": t.KV, "timers": t.Timers} {
 		if len(ops) == 0 {
 			continue

@@ -48,7 +48,7 @@ func TestTransactionWithKeysAndTimers(t *testing.T) {
 	require.Equal(t, store.TimersApplied{}, none.Timers)
 	only := b.commit(store.Transaction{KV: list([]string{getOp("count")})})
 	require.Equal(t, 6., b.elements(only.KV, 1)[0]["value"])
-	lost := b.commit(store.Transaction{KV: list([]string{incr("count", `"delta":1,"max":6`)}), Pushes: []store.TxPush{txPush("q", "p", 100)}})
+	lost := b.commit(store.Transaction{KV: list([]string{incr("count", `"delta":1,"max":6,"required":false`)}), Pushes: []store.TxPush{txPush("q", "p", 100)}})
 	require.Equal(t, "limit", b.elements(lost.KV, 1)[0]["reason"], "a failed write that is not required does not fail the transaction")
 	require.Len(t, lost.Pushes, 1)
 }

@@ -79,7 +79,7 @@ func TestTransactionPushesAndAcks(t *testing.T) {
 	b.leased(r, "a", "w3", -1, 1)
 	out := b.commit(store.Transaction{
 		Pushes: []store.TxPush{txPush("new.task", "x", 1, 2), txPush("q", "p", 100), txPush("new.task", "x", 3), txPush("new.task", "y", 1)},
-		Acks:   []store.TxAck{txAck(r, "a", "w3", 11), txAck(p, "b", "w1", 2, 3), txAck(p, "a", "", 4)},
+		Acks:   []store.TxAck{txAck(r, "a", "w3", 11), txAck(p, "b", "w1", 2, 3), txAck(p, "a", "", 1, 4)},
 	})
 	require.Equal(t, []store.AckOutcome{
 		{OK: true, Acked: 2, Offset: 1, Released: true},
@@ -285,7 +285,9 @@ func TestTransactionAckWithoutLeasesIsNotChecked(t *testing.T) {
 	pid := b.partition()
 	b.leased(pid, group, "w", 0, 4)
 	b.expireLease(pid, group)
-	require.True(t, b.commit(store.Transaction{Acks: []store.TxAck{txAck(pid, group, "", 4)}}).Acks[0].Released)
+	_, err := b.transact(store.Transaction{Acks: []store.TxAck{txAck(pid, group, "", 4)}, Pushes: []store.TxPush{txPush("out", "p", 1)}})
+	require.ErrorContains(t, err, "its ack has no effect", "message 1 has failed and is not named")
+	require.True(t, b.commit(store.Transaction{Acks: []store.TxAck{txAck(pid, group, "", 1, 4)}}).Acks[0].Released)
 }
 
 func TestTransactionChecksOnlySuspectRowsBelowTheWatermark(t *testing.T) {

@@ -296,13 +296,14 @@ type DeadLetter struct {
 	Gone bool
 }
 
-// DLQCause says why a message becomes a dead letter without an ack.
+// DLQCause says why a message becomes a dead letter outside its lease.
 type DLQCause string
 
 // The values of DLQCause.
 const (
 	CauseSkip    DLQCause = "skip"     // an operator skips the message at the head of the partition
 	CauseGivenUp DLQCause = "given up" // the message has reached maxDeliveries
+	CauseLate    DLQCause = "late"     // its failure arrived after the ack of a later message
 )
 
 // TxPush is one packed segment inside a transaction.

@@ -25,11 +25,12 @@ type WebhookPutStatus string
 
 // The outcomes of PutWebhook. Only the first two have written something.
 const (
-	WebhookCreated   WebhookPutStatus = "created"
-	WebhookReplaced  WebhookPutStatus = "replaced"
-	WebhookUnchanged WebhookPutStatus = "unchanged"
-	WebhookStale     WebhookPutStatus = "stale" // Replaces is not the current revision
-	WebhookOverLimit WebhookPutStatus = "limit"
+	WebhookCreated    WebhookPutStatus = "created"
+	WebhookReplaced   WebhookPutStatus = "replaced"
+	WebhookUnchanged  WebhookPutStatus = "unchanged"
+	WebhookStale      WebhookPutStatus = "stale" // Replaces is not the current revision
+	WebhookOverLimit  WebhookPutStatus = "limit"
+	WebhookNeedsStart WebhookPutStatus = "start" // the queue has messages, and Settings no subscriptionMode
 )
 
 // PutWebhook replaces a webhook, or creates it with its queue and its group if the tenant has fewer than

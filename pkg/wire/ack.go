@@ -38,6 +38,18 @@ type AckRequest struct{ Items []AckItem }
 // ackStatuses lists the known statuses. The last three are synonyms of "completed".
 var ackStatuses = []string{AckCompleted, AckFailed, AckRetry, AckDLQ, AckUnprocessable, "success", "acked", "ok"}
 
+// ackStatus reads the status, which must be one of words. An ack without one completes its message, so it cannot have an error.
+func (f *Fields) ackStatus(words ...string) string {
+	if string(f.get("status")) == `"completed"` { // the usual one costs no allocation
+		return AckCompleted
+	}
+	word := f.Word("status", words...)
+	if text := f.get("error"); word == "" && text != nil && string(text) != `""` {
+		f.Fail(f.failure(`an ack with "error" needs a "status", such as %q`, AckFailed))
+	}
+	return normaliseStatus(word)
+}
+
 // normaliseStatus maps one of ackStatuses, or "" for none, to an Ack constant.
 func normaliseStatus(word string) string {
 	if word == AckFailed || word == AckRetry || word == AckDLQ || word == AckUnprocessable {
@@ -71,7 +83,7 @@ func ackItem(f *Fields, last *AckItem) AckItem {
 	item := AckItem{
 		TransactionID: f.Name(KindTransactionID, KindTransactionID),
 		PartitionID:   f.text(KindPartitionID, last.PartitionID, MaxTransactionIDBytes),
-		Status:        normaliseStatus(f.WordOr("status", AckFailed, ackStatuses...)),
+		Status:        f.ackStatus(ackStatuses...),
 		LeaseID:       f.name(KindLease, KindLease, last.LeaseID),
 		Error:         f.errorText(last.Error),
 		Group:         f.name(KindGroup, KindGroup, last.Group),

@@ -21,7 +21,7 @@ func TestParseChanged(t *testing.T) {
 		`{"entries":[{"queue":"a"},{"queue":"b","since":null,"after":null,"limit":null}]}`: {
 			{Queue: "a", Limit: 1000}, {Queue: "b", Limit: 1000},
 		},
-		`{"entries":[{"queue":"a","since":"2026-05-06T09:08:09.123456+02:00","after":"n.70","limit":7,"later":1}]}`: {
+		`{"entries":[{"queue":"a","since":"2026-05-06T09:08:09.123456+02:00","after":"n.70","limit":7}]}`: {
 			{Queue: "a", Since: &at, After: &after, Limit: 7},
 		},
 		`{"entries":[{"queue":"a","limit":0},{"queue":"b","limit":-3},{"queue":"c","limit":1001},{"queue":"d","limit":1e300}]}`: {

@@ -12,23 +12,29 @@ type ConfigureRequest struct {
 	Queue string
 	// Options is a JSON object of known options with values of the right type.
 	Options json.RawMessage
-	// Merge keeps the stored value of omitted options. Otherwise they are reset to their defaults.
+	// Merge keeps the stored value of omitted options. Otherwise those that protect nothing are reset to their defaults.
 	Merge bool
-	// Shadowed lists top-level options that are ignored because the request has an options object.
-	Shadowed []string
 }
+
+// acceptedOptions adds the names that existing clients and files have, and that are not stored.
+var acceptedOptions = append(QueueOptions(),
+	QueueOption{Name: "ttl", Type: OptionInteger},
+	QueueOption{Name: "retryDelayActive", Type: OptionBoolean},
+	QueueOption{Name: "maxSizeActive", Type: OptionBoolean})
+
+// originalTTL is what the original and release 0.4.0 report for a queue without a ttl, so clients send it back unasked.
+const originalTTL = 3600
 
 var (
 	optionNames    = namesOfOptions()
-	configureNames = NewNames(append([]string{KindQueue, "mode", "options"}, optionNames.known...)...)
+	configureNames = namesOfOptions(KindQueue, "mode", "options")
 )
 
-func namesOfOptions() *Names {
-	var names []string
-	for _, o := range queueOptions {
+func namesOfOptions(names ...string) *Names {
+	for _, o := range acceptedOptions {
 		names = append(names, o.Name)
 	}
-	return NewNames(names...)
+	return NewNames(names...).Unsupported("encrypt", `"encryptionEnabled"`)
 }
 
 // ReadConfigure reads the body of POST /api/v1/configure. Unlike a push, it accepts the empty queue
@@ -52,11 +58,28 @@ func ReadConfigure(body []byte) (ConfigureRequest, Warnings, error) {
 	case !f.Given(KindQueue):
 		f.wrongKind(KindQueue, "a string")
 	}
-	req.Options, req.Shadowed = joinOptions(optionValues(f), inner)
+	req.Options = f.joinOptions(optionValues(f), inner)
+	if ttl := unmetTTL(req.Options); ttl != 0 && ttl != originalTTL {
+		f.Fail(badRequest(`ttl deletes no message; to delete those older than %d seconds, consumed or not, send "maxWaitTimeSeconds":%[1]d instead`, ttl))
+	}
 	if f.err != nil {
 		return ConfigureRequest{}, nil, f.err
 	}
 	return req, f.Warnings(), nil
+}
+
+// unmetTTL returns the ttl of valid options, or 0 if the others delete messages by that age.
+func unmetTTL(options json.RawMessage) int {
+	var o struct {
+		TTL, MaxWaitTimeSeconds, RetentionSeconds int
+		RetentionEnabled                          bool
+	}
+	_ = json.Unmarshal(options, &o) // joinOptions has encoded them
+	meets := func(age int) bool { return age > 0 && age <= o.TTL }
+	if meets(o.MaxWaitTimeSeconds) || o.RetentionEnabled && meets(o.RetentionSeconds) {
+		return 0
+	}
+	return o.TTL
 }
 
 func merges(f *Fields) bool {
@@ -72,7 +95,7 @@ func merges(f *Fields) bool {
 // selects the default.
 func optionValues(f *Fields) map[string][]byte {
 	values := map[string][]byte{}
-	for _, o := range queueOptions {
+	for _, o := range acceptedOptions {
 		switch {
 		case !f.Has(o.Name):
 		case !f.Given(o.Name):
@@ -117,9 +140,9 @@ func (f *Fields) requiredWord(name string, words []string) string {
 // joinOptions builds the argument of the procedure from the options object, or from the top-level
 // options if there is no such object (inner is nil). A top-level label is added to an options
 // object that lacks it, unless the label is null or empty, which is how clients omit it.
-func joinOptions(top, inner map[string][]byte) (options json.RawMessage, shadowed []string) {
-	options = []byte{'{'}
-	for _, o := range queueOptions {
+func (f *Fields) joinOptions(top, inner map[string][]byte) json.RawMessage {
+	options := []byte{'{'}
+	for _, o := range acceptedOptions {
 		name := o.Name
 		value, outer := inner[name], string(top[name])
 		given := outer != "" && outer != "null" && outer != `""`
@@ -127,7 +150,7 @@ func joinOptions(top, inner map[string][]byte) (options json.RawMessage, shadowe
 		case inner == nil, given && value == nil && o.Type == OptionLabel:
 			value = top[name]
 		case given && outer != string(value):
-			shadowed = append(shadowed, name)
+			f.Fail(badRequest(`%s is outside "options"; give it only inside`, name))
 		}
 		if value == nil {
 			continue
@@ -137,5 +160,5 @@ func joinOptions(top, inner map[string][]byte) (options json.RawMessage, shadowe
 		}
 		options = append(append(appendString(options, name), ':'), value...)
 	}
-	return append(options, '}'), shadowed
+	return append(options, '}')
 }

@@ -157,8 +157,8 @@ type EphemeralAck struct {
 // ReadEphemeralAcks reads the acks for an ephemeral queue.
 func ReadEphemeralAcks(body []byte) (acks EphemeralAcks, _ Warnings, _ error) {
 	top := readEphemeralList(body, ephemeralAcksNames, "acks", ephemeralAckNames, func(f *Fields) {
-		status := f.WordOr("status", AckFailed, AckCompleted, AckFailed, AckRetry, "success", "acked", "ok")
-		ack := EphemeralAck{ID: f.Text("id"), Failed: normaliseStatus(status) != AckCompleted}
+		status := f.ackStatus(AckCompleted, AckFailed, AckRetry, "success", "acked", "ok")
+		ack := EphemeralAck{ID: f.Text("id"), Failed: status != AckCompleted}
 		if ack.ID == "" {
 			f.Fail(f.failure("missing field `id`: an ack needs the id of the popped message"))
 		}

@@ -5,8 +5,6 @@ import (
 	"math"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // DefaultExtendSeconds is the length of an extension whose body does not specify one.
@@ -14,14 +12,10 @@ const DefaultExtendSeconds = 60
 
 var extendNames = NewNames("seconds").Ignoring(KindLease)
 
-// ReadExtend returns the seconds in the body of a lease extension. A body that is empty or is not a
-// JSON object selects the default. The value is truncated to a whole number and clamped to its
-// range.
+// ReadExtend returns the seconds in the body of a lease extension. An empty body selects the default.
+// The value is truncated to a whole number and clamped to its range.
 func ReadExtend(body []byte) (seconds int, w Warnings, err error) {
 	f := ReadOptionalObject(body, extendNames)
-	if f.err != nil && (CheckPayload(body) != nil || jsontext.Value(body).Kind() != '{') {
-		return DefaultExtendSeconds, Warnings{"the body is not a JSON object and is ignored"}, nil //nolint:nilerr // the warning reports it
-	}
 	text, given := f.scalar("seconds")
 	if !given {
 		return DefaultExtendSeconds, f.Warnings(), f.err

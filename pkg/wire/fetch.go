@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 	"time"
+
+	"github.com/google/uuid"
 )
 
 // Limits of POST /api/v1/fetch.
@@ -17,8 +19,9 @@ const (
 
 // Errors of a fetch entry, beside CodeSegmentCorrupt and CodeKeyMissing.
 const (
-	CodeUnknownQueue     = "UNKNOWN_TOPIC_OR_PARTITION"
-	CodeOffsetOutOfRange = "OFFSET_OUT_OF_RANGE"
+	CodeUnknownQueue      = "UNKNOWN_TOPIC_OR_PARTITION"
+	CodePartitionReplaced = "PARTITION_REPLACED"
+	CodeOffsetOutOfRange  = "OFFSET_OUT_OF_RANGE"
 )
 
 // Fetch is the body of POST /api/v1/fetch.
@@ -31,10 +34,11 @@ type Fetch struct {
 type FetchEntry struct {
 	Queue, Partition string
 	Offset, MaxBytes int64
+	PartitionID      uuid.NullUUID // the partition that the offset belongs to, if the reader knows it
 }
 
 var (
-	fetchEntryNames = NewNames(KindQueue, KindPartition, "offset", "maxBytes").Mistake("partitionKey", KindPartition).Unsupported("maxWaitMs", `"maxWaitMs" beside "entries"`)
+	fetchEntryNames = NewNames(KindQueue, KindPartition, "offset", "maxBytes", "partitionId").Mistake("partitionKey", KindPartition).Unsupported("maxWaitMs", `"maxWaitMs" beside "entries"`)
 	fetchNames      = NewNames("entries", "maxWaitMs").Inside("entries", fetchEntryNames).Mistake("timeout", "maxWaitMs").Mistake("wait", "maxWaitMs")
 )
 
@@ -67,6 +71,7 @@ func fetchEntry(f *Fields) FetchEntry {
 		Queue: f.Name(KindQueue, KindQueue), Partition: cmp.Or(f.Name(KindPartition, KindPartition), DefaultPartition),
 		Offset: int64(f.Int("offset", -1, 0, math.MaxInt)), MaxBytes: int64(f.Limit("maxBytes", FetchBytesDefault, 0, FetchBytesMax)),
 	}
+	e.PartitionID.UUID, e.PartitionID.Valid = f.optionalUUID("partitionId")
 	if !f.Given(KindQueue) {
 		f.Reject(KindQueue, "a name is needed")
 	}
@@ -89,6 +94,7 @@ type FetchRecord struct {
 type FetchResult struct {
 	Queue, Partition string
 	Records          []byte // written by AppendFetchRecord
+	PartitionID      uuid.NullUUID
 	HasWatermarks    bool
 	High, Start      int64
 	Error, Detail    string
@@ -119,6 +125,9 @@ func AppendFetchResponse(dst []byte, results []FetchResult, paused bool) []byte 
 		dst = appendString(append(dst, `{"queue":`...), r.Queue)
 		dst = appendString(append(dst, `,"partition":`...), r.Partition)
 		dst = append(append(append(dst, `,"records":[`...), r.Records...), ']')
+		if r.PartitionID.Valid {
+			dst = append(AppendUUID(append(dst, `,"partitionId":"`...), r.PartitionID.UUID), '"')
+		}
 		if r.HasWatermarks {
 			dst = strconv.AppendInt(append(dst, `,"highWatermark":`...), r.High, 10)
 			dst = strconv.AppendInt(append(dst, `,"logStartOffset":`...), r.Start, 10)

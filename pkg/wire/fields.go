@@ -56,7 +56,7 @@ func readObject(body []byte, names *Names, read nested) *Fields {
 	return f
 }
 
-// ReadQuery reads the parameters of a query. If a parameter is repeated, its first value is used.
+// ReadQuery reads the parameters of a query. If a parameter of Lenient names is repeated, its first value is used.
 func ReadQuery(values url.Values, names *Names) *Fields {
 	f := &Fields{query: true}
 	f.reset(new(parser), names)
@@ -69,7 +69,7 @@ func ReadQuery(values url.Values, names *Names) *Fields {
 		f.Fail(f.set(i, []byte(key), []byte(first)))
 		switch {
 		case !slices.ContainsFunc(values[key], func(v string) bool { return v != first }):
-		case names.strict:
+		case names.strict || !names.lenient:
 			f.Fail(f.failure("parameter %q is given twice with different values", key))
 		default:
 			f.Warn("parameter " + quote(key) + " is repeated, only its first value counts")
@@ -225,8 +225,8 @@ func (f *Fields) checkNames() error {
 		switch {
 		case advice != "":
 			return f.failure("unknown %s %q: did you mean %s? (%s)", f.noun(), clip(sent), advice, f.names.list())
-		case f.names.strict:
-			return f.failure("unknown %s %q; %s", f.noun(), clip(sent), f.names.list())
+		case f.names.strict || !f.names.lenient:
+			return f.unknown(other)
 		}
 		f.p.warnOnce(sent, func() string { return "unknown " + f.noun() + " " + quote(sent) + f.p.within() + " is ignored" })
 	}
@@ -238,6 +238,10 @@ func (f *Fields) checkNames() error {
 		}
 	}
 	return nil
+}
+
+func (f *Fields) unknown(sent []byte) error {
+	return f.failure("unknown %s %q; %s", f.noun(), clip(sent), f.names.list())
 }
 
 func (f *Fields) blank(value []byte) bool {

@@ -23,15 +23,16 @@ func TestUnknownNamesAreRejectedReportedOrIgnored(t *testing.T) {
 		`"timerz":1`: silent, `"CONSUMER-GROUP":1`: silent, `"task":{"a": 1},"Task":{"a":1}`: silent, `"task":"\u0037","Task":7`: silent,
 		`"task":1,"Task":2`: rejected, `"task":1,"task":1`: rejected,
 	} {
-		f, got := wire.ReadObject([]byte("{"+members+"}"), names), silent
+		f, got := wire.ReadObject([]byte("{"+members+"}"), names.Lenient()), silent
 		if f.Err() != nil {
 			got = rejected
 		} else if len(f.Warnings()) > 0 {
 			got = reported
 		}
 		require.Equal(t, want, got, members)
-		strict := wire.ReadObject([]byte("{"+members+"}"), names.Strict())
-		require.Equal(t, want == silent, strict.Err() == nil, members)
+		for _, rejecting := range []*wire.Names{names, names.Strict().Lenient()} {
+			require.Equal(t, want == silent, wire.ReadObject([]byte("{"+members+"}"), rejecting).Err() == nil, members)
+		}
 	}
 }
 
@@ -41,7 +42,7 @@ func TestWarningsFitInAHeader(t *testing.T) {
 	for i := range 3 * wire.MaxWarnings {
 		members = append(members, fmt.Sprintf(`"%d%s\r\né":1`, i, strings.Repeat(`\u0000`, 500)))
 	}
-	f := wire.ReadObject([]byte("{"+strings.Join(members, ",")+"}"), wire.NewNames())
+	f := wire.ReadObject([]byte("{"+strings.Join(members, ",")+"}"), wire.NewNames().Lenient())
 	require.Len(t, f.Warnings(), wire.MaxWarnings)
 	require.Regexp(t, `^[ -~]+$`, f.Warnings().String())
 	require.Less(t, len(f.Warnings().String()), 2048)
@@ -70,7 +71,7 @@ func TestValuesOfAQuery(t *testing.T) {
 	} {
 		values, err := url.ParseQuery(c.query)
 		require.NoError(t, err)
-		f := wire.ReadQuery(values, wire.NewNames("x"))
+		f := wire.ReadQuery(values, wire.NewNames("x").Lenient())
 		if got := c.read(f); c.want == nil {
 			require.ErrorContains(t, f.Err(), "x ", c.query)
 		} else {
@@ -102,7 +103,7 @@ func TestFormsOfATime(t *testing.T) {
 		}
 	}
 	for _, text := range []string{
-		"", "0", "20260301", "17723520000", "17723520000000", "-177235200", "+177235200", "earliest", "yesterday", "2026-13-01", "2026-02-30",
+		"", "0", "20260301", "2026030108", "202603010800", "20260301080000", "17723520000", "17723520000000", "-177235200", "+177235200", "earliest", "yesterday", "2026-13-01", "2026-02-30",
 		"2026-03-01T24:00:00Z", "2026-03-01T08:00:00+24:00", "08:00", "03/01/2026", "5m", "5M ago", "5y ago", "-5m ago", "Sunday, 01-Mar-26 08:00:00 PST",
 	} {
 		_, ok := wire.ParseTime(text, now)
@@ -113,7 +114,7 @@ func TestFormsOfATime(t *testing.T) {
 func TestOnlyAnAgeMakesAPopQueryRelative(t *testing.T) {
 	t.Parallel()
 	for from, want := range map[string]bool{"5m ago": true, "now": false, "2026-03-01": false, "": false} {
-		pop, err := wire.ReadPop(url.Values{"subscriptionFrom": {from}}, defaults())
+		pop, err := wire.ReadPop(url.Values{"consumerGroup": {"g"}, "subscriptionFrom": {from}}, defaults())
 		require.NoError(t, err)
 		require.Equal(t, want, pop.Relative, from)
 	}

@@ -26,22 +26,19 @@ const SeekTargets = "a seek needs exactly one target: toEnd=true, toStart=true, 
 var seekNames = NewNames("toEnd", "timestamp", "toStart", "offset").Strict().
 	Unsupported("dryRun", "the route seek-preview")
 
-// ReadSeek reads the body of a seek, which may be empty. Null counts as absent. toEnd takes
-// precedence over a timestamp, as released clients expect; any other two targets are an error.
+// ReadSeek reads the body of a seek, which may be empty. Null counts as absent.
 func ReadSeek(body []byte) (Seek, Warnings, error) {
 	if len(bytes.TrimLeft(body, blanks)) == 0 {
 		return Seek{Empty: true}, nil, nil
 	}
 	f := ReadObject(body, seekNames)
 	s := Seek{ToEnd: f.Bool("toEnd", false), ToStart: f.Bool("toStart", false), Empty: !slices.ContainsFunc(seekNames.known, f.Has)}
-	if _, s.Timestamp = f.instant("timestamp"); s.ToEnd && s.Timestamp != "" {
-		f.Warn(`member "timestamp" is ignored beside "toEnd"`)
-	}
+	_, s.Timestamp = f.instant("timestamp")
 	if f.Given("offset") {
 		s.Offset = new(int64(f.Int("offset", 0, 0, math.MaxInt)))
 	}
 	targets := 0
-	for _, given := range []bool{s.ToEnd || s.Timestamp != "", s.ToStart, s.Offset != nil} {
+	for _, given := range []bool{s.ToEnd, s.Timestamp != "", s.ToStart, s.Offset != nil} {
 		if given {
 			targets++
 		}

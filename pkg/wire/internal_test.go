@@ -13,11 +13,11 @@ import (
 func TestParseNotify(t *testing.T) {
 	t.Parallel()
 	for body, want := range map[string]wire.Notify{
-		`{"queue":"q"}`: {Queue: "q"},
-		`{"queue":"q","partition":"p","tenant":["x"]}`:     {Queue: "q", Partition: "p"},
-		`{"partition":null,"queue":"a/b"}`:                 {Queue: "a/b"},
-		`{"queue":"` + strings.Repeat("q", 255) + `"}`:     {Queue: strings.Repeat("q", 255)},
-		`{"queue":"q","partition":"","comment":{"a":[1]}}`: {Queue: "q"},
+		`{"queue":"q"}`:                                {Queue: "q"},
+		`{"queue":"q","partition":"p"}`:                {Queue: "q", Partition: "p"},
+		`{"partition":null,"queue":"a/b"}`:             {Queue: "a/b"},
+		`{"queue":"` + strings.Repeat("q", 255) + `"}`: {Queue: strings.Repeat("q", 255)},
+		`{"queue":"q","partition":""}`:                 {Queue: "q"},
 	} {
 		got, err := wire.ParseNotify([]byte(body))
 		require.NoError(t, err, body)

@@ -14,9 +14,9 @@ func TestSingleKeyBodyIsPassedOn(t *testing.T) {
 	t.Parallel()
 	for body, want := range map[string]string{
 		`{}`: ``, `{"v\u0061lue":1}`: `,"value":1`,
-		` {"value": {"a" : [1, 2]} , "forever":true} `:                                 `,"value":{"a" : [1, 2]},"forever":true`,
-		`{"expect":7,"ttlSeconds":1.5,"required":false,"other":{"op":1},"value":null}`: `,"value":null,"ttlSeconds":1.5,"expect":7,"required":false`,
-		`{"Value":"7","ttl_seconds":"60","REQUIRED":"True"}`:                           `,"value":"7","ttlSeconds":60,"required":true`,
+		` {"value": {"a" : [1, 2]} , "forever":true} `:                `,"value":{"a" : [1, 2]},"forever":true`,
+		`{"expect":7,"ttlSeconds":1.5,"required":false,"value":null}`: `,"value":null,"ttlSeconds":1.5,"expect":7,"required":false`,
+		`{"Value":"7","ttl_seconds":"60","REQUIRED":"True"}`:          `,"value":"7","ttlSeconds":60,"required":true`,
 	} {
 		put, err := wire.ParseKVPut([]byte(body))
 		require.NoError(t, err, body)
@@ -57,7 +57,7 @@ func TestListingOfKeys(t *testing.T) {
 	t.Parallel()
 	for body, want := range map[string]wire.KVPage{
 		`{}`: {},
-		`{"namespace":"n","prefix":"p","after":"\u0061","limit":7,"keysOnly":true,"includeExpired":true,"x":1}`: {
+		`{"namespace":"n","prefix":"p","after":"\u0061","limit":7,"keysOnly":true,"includeExpired":true}`: {
 			Namespace: "n", Prefix: "p", After: "a", Limit: 7, KeysOnly: true, IncludeExpired: true,
 		},
 		`{"namespace":null,"prefix":null,"after":null,"limit":null,"keysOnly":null,"includeExpired":null}`: {},
@@ -93,10 +93,10 @@ func TestChangesOfSwitches(t *testing.T) {
 	t.Parallel()
 	on, off := true, false
 	for body, want := range map[string]wire.SwitchChange{
-		`{"timers_fire":"False"}`:                              {TimersFire: &off},
-		`{"kv":true}`:                                          {KV: &on},
-		`{"timersSchedule":false}`:                             {TimersSchedule: &off},
-		`{"x":7,"timersFire":false} `:                          {TimersFire: &off},
+		`{"timers_fire":"False"}`:  {TimersFire: &off},
+		`{"kv":true}`:              {KV: &on},
+		`{"timersSchedule":false}`: {TimersSchedule: &off},
+		`{"timersFire":false} `:    {TimersFire: &off},
 		`{"kv":false,"timersSchedule":true,"timersFire":true}`: {KV: &off, TimersSchedule: &on, TimersFire: &on},
 	} {
 		got, err := wire.ParseSwitchChange([]byte(body))

@@ -13,6 +13,7 @@ type Names struct {
 	ignored  []string // folded
 	mistakes []mistake
 	strict   bool
+	lenient  bool
 }
 
 // mistake is a name that users commonly send instead of a known one.
@@ -67,7 +68,15 @@ func (n *Names) with(m mistake) *Names {
 	return &c
 }
 
-// Strict rejects every unknown name and every empty value. It is for calls that delete, seek, purge
+// Lenient warns about an unknown name instead of rejecting it. It is for queries that only read, to which the original's
+// clients pass any parameter, and for objects that are read only in part.
+func (n *Names) Lenient() *Names {
+	c := *n
+	c.lenient = true
+	return &c
+}
+
+// Strict rejects every empty value, and every unknown name even if it is Lenient. It is for calls that delete, seek, purge
 // or replay, where an ignored filter would affect more data than intended.
 func (n *Names) Strict() *Names {
 	c := *n

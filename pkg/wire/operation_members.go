@@ -9,20 +9,20 @@ import (
 
 var (
 	tenantNames = []string{"tenant", "tenantId"}
-	putNames    = NewNames("op", "ns", "key", "value", "ttlSeconds", "forever", "expect", "required").Mistake("version", "expect")
+	putNames    = NewNames("op", "ns", "key", "value", "ttlSeconds", "forever", "expect", "required").Mistake("version", "expect").Lenient()
 
-	getPrefix = operationKind{word: "getPrefix", names: NewNames("op", "ns", "prefix", "after", "limit", "keysOnly"), reserved: tenantNames}
+	getPrefix = operationKind{word: "getPrefix", names: NewNames("op", "ns", "prefix", "after", "limit", "keysOnly").Lenient(), reserved: tenantNames}
 	// These operations on keys are also allowed in a transaction.
 	boundedKeyOperations = operationSet{
-		{word: "get", names: NewNames("op", "ns", "key"), reserved: tenantNames},
+		{word: "get", names: NewNames("op", "ns", "key").Lenient(), reserved: tenantNames},
 		{word: "put", names: putNames, reserved: tenantNames},
 		{word: "putIfAbsent", names: putNames, reserved: tenantNames},
 		{
 			word: "incr", reserved: append([]string{"expect"}, tenantNames...),
-			names: NewNames("op", "ns", "key", "delta", "min", "max", "ttlSeconds", "forever", "required").Unsupported("version", `a put with "expect"`),
+			names: NewNames("op", "ns", "key", "delta", "min", "max", "ttlSeconds", "forever", "required").Unsupported("version", `a put with "expect"`).Lenient(),
 		},
 		{word: "delete", names: NewNames("op", "ns", "key", "expect", "required").Mistake("version", "expect").Strict()},
-		{word: "getMany", names: NewNames("op", "ns", "keys"), reserved: tenantNames},
+		{word: "getMany", names: NewNames("op", "ns", "keys").Lenient(), reserved: tenantNames},
 	}
 	keyOperations = slices.Concat(boundedKeyOperations, operationSet{getPrefix})
 	// The duration of a prefix read grows with the number of keys, so transactions do not allow it.
@@ -31,7 +31,7 @@ var (
 	})
 
 	scheduleNames = NewNames("op", "queue", "timerKey", "partition", "delayMs", "txn", "payload", memberPayloadJSON, "payloadZstd", "encrypted", memberHeaders).
-			Mistake(KindTransactionID, "txn")
+			Mistake(KindTransactionID, "txn").Lenient()
 	// Only the server may set these members. The broker and log_timer_fault_v1 reject them.
 	serverTimerNames = append([]string{
 		"_", "producerSub", "messageId", "deliverAt", "delaySeconds", "attempts", "claimToken", "claimedUntil",

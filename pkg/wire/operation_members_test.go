@@ -22,7 +22,7 @@ func TestOperationsGetTheirDocumentedForm(t *testing.T) {
 		`{"Key":"k","OP":"put_if_absent","ttl-seconds":" 60","value":"1"}`:     `{"op":"putIfAbsent","key":"k","value":"1","ttlSeconds":60}`,
 		`{"op":"incr","delta":"99999999999999999999","min":"-1.5","max":"+7"}`: `{"op":"incr","delta":99999999999999999999,"min":-1.5,"max":7}`,
 		`{"op":"incr","delta":"1,\"max\":2","forever":"yes","required":""}`:    `{"op":"incr","delta":"1,\"max\":2","forever":"yes","required":""}`,
-		`{"op":"put","_if":{"only":[]},"forever":"TRUE"}`:                      `{"op":"put","forever":true}`,
+		`{"op":"put","forever":"TRUE"}`:                                        `{"op":"put","forever":true}`,
 		`{"op":"get","Tenant_ID":"other"}`:                                     `{"op":"get","tenantId":null}`,
 	} {
 		array := `[` + get + ` , ` + sent + `, ` + sent + ` ]`

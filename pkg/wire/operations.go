@@ -10,11 +10,9 @@ import (
 
 // Operations is the body of POST /api/v1/kv or POST /api/v1/timers.
 type Operations struct {
-	// Array holds the operations with their documented names, words and types, and without
-	// unknown members. It aliases the body when that is how they were sent.
+	// Array holds the operations with their documented names, words and types.
+	// It aliases the body when that is how they were sent.
 	Array json.RawMessage
-	// Deletes is true if one of the operations deletes a key or cancels a timer.
-	Deletes bool
 }
 
 // ReadKVOperations reads the body of POST /api/v1/kv: an array of operations, or an object with
@@ -30,7 +28,7 @@ func ReadTimerOperations(body []byte) (Operations, Warnings, error) {
 
 var (
 	operationsNames = NewNames("operations")
-	opNames         = NewNames("op")
+	opNames         = NewNames("op").Lenient()
 )
 
 func readOperations(body []byte, read func(p *parser) (Operations, error)) (ops Operations, _ Warnings, err error) {
@@ -44,11 +42,8 @@ func readOperations(body []byte, read func(p *parser) (Operations, error)) (ops 
 		ops, err = read(p)
 		return true, err
 	})
-	switch {
-	case ops.Array == nil:
+	if ops.Array == nil {
 		f.Fail(badBody("missing field `operations`: an array of operations is needed"))
-	case ops.Deletes && len(f.others) > 0: // such as dryRun
-		f.Fail(badBody("unknown member %q beside operations that delete or cancel; %s", clip(f.others[0]), operationsNames.list()))
 	}
 	if f.err != nil {
 		return Operations{}, nil, f.err
@@ -78,8 +73,8 @@ type operationSet []operationKind
 type operationKind struct {
 	word  string
 	names *Names
-	// reserved lists names that are passed on, because the broker or the database rejects them with
-	// a specific reason. "_" stands for all names that begin with an underscore.
+	// reserved lists unknown names that are passed on, because the broker or the database rejects them with
+	// a specific reason. "_" stands for all names that begin with an underscore. With any, names is Lenient.
 	reserved []string
 	// rejection says why the operation is not allowed here; "" when it is.
 	rejection string
@@ -115,7 +110,6 @@ func (s operationSet) read(p *parser) (ops Operations, _ error) {
 		if err != nil {
 			return err
 		}
-		ops.Deletes = ops.Deletes || f.names != nil && f.names.strict
 		if rewritten != nil {
 			end := p.dec.InputOffset()
 			out = append(append(out, p.body[copied:end-int64(len(p.since(before)))]...), rewritten...)
@@ -169,6 +163,10 @@ func (k *operationKind) read(p *parser, f *Fields) (rewritten []byte, err error)
 	if err := f.read(p, k.names, nil); err != nil {
 		return nil, err
 	}
+	reserved := k.reservedAmong(f.others)
+	if reserved == "" && len(f.others) > 0 {
+		return nil, f.unknown(f.others[0])
+	}
 	encoded := k.names == scheduleNames && f.encodeTimerPayload()
 	if f.err != nil {
 		return nil, f.err
@@ -178,9 +176,9 @@ func (k *operationKind) read(p *parser, f *Fields) (rewritten []byte, err error)
 	}
 	rewritten = appendString([]byte(`{"op":`), k.word)
 	rewritten = f.appendMembers(rewritten)
-	if name := k.reservedAmong(f.others); name != "" {
+	if reserved != "" {
 		p.warnings = earlier // the name will be rejected, not ignored
-		rewritten = append(appendString(append(rewritten, ','), name), ":null"...)
+		rewritten = append(appendString(append(rewritten, ','), reserved), ":null"...)
 	}
 	return append(rewritten, '}'), nil
 }

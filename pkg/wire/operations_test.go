@@ -16,7 +16,7 @@ func TestOperationsAreFoundInBothForms(t *testing.T) {
 		` [ {"op":"get"} ] `:      `[ {"op":"get"} ]`,
 		`[]`:                      `[]`,
 		`{"operations":[1, "x"]}`: `[1, "x"]`,
-		`{"a":{"operations":1},"oper\u0061tions": []}`:                  `[]`,
+		`{"oper\u0061tions": []}`: `[]`,
 		`[` + strings.Repeat(`[`, 511) + strings.Repeat(`]`, 511) + `]`: `[` + strings.Repeat(`[`, 511) + strings.Repeat(`]`, 511) + `]`,
 	} {
 		ops, err := wire.ParseOperations([]byte(body))

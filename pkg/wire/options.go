@@ -40,8 +40,7 @@ type QueueOption struct {
 // QueueOptions returns the declarations of all queue options.
 func QueueOptions() []QueueOption { return slices.Clone(queueOptions) }
 
-// OptionWarning tells the client that an option in its request has no effect, or that omitting one
-// has switched it off.
+// OptionWarning tells the client that an option in its request has no effect.
 type OptionWarning struct {
 	Option  string `json:"option"`
 	Message string `json:"message"`
@@ -54,9 +53,6 @@ const endingEncryption = "only DELETE /api/v1/resources/queues/{queue}/encryptio
 // Ineffective lists the options of the request that have no effect, given the result of the
 // configure procedure. It lists no default value that is stored, because clients send those on their own.
 func (r ConfigureRequest) Ineffective(result []byte) (warnings []OptionWarning) {
-	for _, name := range r.Shadowed {
-		warnings = append(warnings, OptionWarning{name, "is ignored at the top level because the request has an options object; move it there"})
-	}
 	var sent map[string]any
 	var stored struct{ Options map[string]any }
 	if json.Unmarshal(r.Options, &sent) != nil || json.Unmarshal(result, &stored) != nil { // neither comes from the client
@@ -72,9 +68,14 @@ func (r ConfigureRequest) Ineffective(result []byte) (warnings []OptionWarning) 
 	unused := func(name string, defaultValue float64, why string) {
 		warnIf(name, number(name) != 0 && number(name) != defaultValue, why)
 	}
-	unused("priority", 0, "use fairnessWeights, or a separate queue for each priority, and pop the urgent one first or give it more consumers")
-	unused("ttl", 3600, "to expire messages use maxWaitTimeSeconds, or retentionSeconds with retentionEnabled")
-	warnIf("maxSize", stored.Options["maxSizeActive"] == false, "maxSizeActive is false; omit it to enforce the bound")
+	if unmetTTL(r.Options) != 0 {
+		warnings = append(warnings, OptionWarning{"ttl", "is ignored, because clients send 3600 unasked; to expire messages use maxWaitTimeSeconds"})
+	}
+	for _, name := range []string{"retryDelay", "maxSize"} {
+		if value, _ := sent[name].(float64); value > 0 && sent[name+"Active"] == false {
+			warnings = append(warnings, OptionWarning{name, "is set to 0, because " + name + "Active is false; omit that flag"})
+		}
+	}
 	weights, _ := stored.Options["fairnessWeights"].(map[string]any)
 	separator, _ := stored.Options["fairnessSeparator"].(string)
 	warnIf("fairnessWeights", len(weights) > 0 && separator == "", "fairnessSeparator is empty")
@@ -87,20 +88,18 @@ func (r ConfigureRequest) Ineffective(result []byte) (warnings []OptionWarning) 
 
 	delay, backoff, ceiling := number("retryDelay"), number("retryBackoff"), number("retryMaxDelay")
 	noDelay := func(why string) {
-		unused("retryDelay", 1000, why)
-		unused("retryBackoff", 1, why)
+		unused("retryDelay", 2000, why)
+		warnIf("retryBackoff", backoff != 1 && backoff != 2, why)
 		warnIf("retryMaxDelay", ceiling != 300000, why)
 	}
 	switch {
-	case !on("retryDelayActive"):
-		noDelay("the retry delay is inactive; send retryDelayActive:true, or a retryDelay other than 1000 without retryDelayActive")
 	case number("retryLimit") == 0:
 		noDelay("retryLimit is 0, so no message is retried")
 	case delay == 0:
 		noDelay("retryDelay is 0")
 	case delay >= ceiling:
 		warnIf("retryDelay", delay > ceiling, "every delay is cut to retryMaxDelay, which is lower; raise retryMaxDelay")
-		unused("retryBackoff", 1, "the first delay already reaches retryMaxDelay")
+		warnIf("retryBackoff", backoff != 1 && backoff != 2, "the first delay already reaches retryMaxDelay")
 	case backoff == 1:
 		unused("retryMaxDelay", 300000, "retryBackoff is 1, so the delay does not grow")
 	}

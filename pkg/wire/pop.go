@@ -81,6 +81,7 @@ type PopDefaults struct {
 
 var popNames = NewNames("batch", "partitions", "leaseSeconds", "autoAck", "commitOnDelivery", "wait", "timeout", KindGroup,
 	"subscriptionMode", "subscriptionFrom", KindNamespace, KindTask, "autopilot", "conflation", "concurrent").
+	Ignoring("_"). // browsers' libraries add it to bypass caches
 	Unsupported(KindPartition, `the path /api/v1/pop/queue/{queue}/partition/{partition}, or "partitions"`)
 
 // Pop is the parsed query of a pop.
@@ -126,6 +127,12 @@ func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 	case text != "":
 		q.SubFrom = at.Format(time.RFC3339Nano)
 	}
+	switch {
+	case f.Has(KindGroup) && !f.Given(KindGroup):
+		rejectPop(f, KindGroup, "a name, or no such parameter for the default group,")
+	case q.Group == QueueModeGroup && (q.SubFrom != "" || q.SubMode == ModeNew && f.Given("subscriptionMode")):
+		f.Fail(badRequest("subscriptionMode=new and subscriptionFrom need a consumerGroup, because the default group always starts at the oldest message"))
+	}
 	return Pop{Query: q, Warnings: f.Warnings(), Relative: relativeTime.MatchString(text)}, f.err
 }
 
@@ -156,7 +163,7 @@ func conflation(f *Fields, q *PopQuery) Conflation {
 // subscriptionMode returns whether a new group starts at the tail or at the oldest retained
 // message.
 func subscriptionMode(f *Fields, fallback string) string {
-	switch f.WordOr("subscriptionMode", ModeAll, ModeAll, "earliest", "from_beginning", ModeNew, "new-only", "latest") {
+	switch f.Word("subscriptionMode", ModeAll, "earliest", "from_beginning", ModeNew, "new-only", "latest") {
 	case "":
 		return fallback
 	case ModeNew, "new-only", "latest":

@@ -3,15 +3,19 @@ package wire
 import (
 	"bytes"
 	"cmp"
+
+	"github.com/google/uuid"
 )
 
 // PushItem is one message of a push request.
 type PushItem struct {
 	Queue         string
-	Partition     string // DefaultPartition when the item names none
-	TransactionID string // "" if the broker is to generate it
-	Payload       []byte // aliases the body
-	Headers       []byte // from headers.Parse; items may share them
+	Partition     string    // DefaultPartition when the item names none
+	TransactionID string    // "" if the broker is to generate it
+	Payload       []byte    // aliases the body
+	Headers       []byte    // from headers.Parse; items may share them
+	TraceID       uuid.UUID // with HasTrace
+	HasTrace      bool
 }
 
 // minPushItem is the length of the shortest item, with its comma. It limits preallocation for a
@@ -19,9 +23,8 @@ type PushItem struct {
 const minPushItem = len(`{"queue":"q","payload":1},`)
 
 var (
-	pushNames = NewNames("items").withoutDelay(`"delayMs" or "deliverAt" inside each item`)
-	// The broker sets the producer itself, and only a transaction stores a trace id.
-	pushItemNames = messageNames(memberDelay, memberDeliverAt).Ignoring("traceId").withoutDelay(`"delayMs", in milliseconds, or "deliverAt"`)
+	pushNames     = NewNames("items").withoutDelay(`"delayMs" or "deliverAt" inside each item`)
+	pushItemNames = messageNames(memberDelay, memberDeliverAt).withoutDelay(`"delayMs", in milliseconds, or "deliverAt"`)
 )
 
 // itemNames returns the members of a message that a transaction or a stream cycle pushes, plus the given ones.
@@ -29,8 +32,9 @@ func itemNames(more ...string) *Names {
 	return messageNames(more...).withoutDelay("a timer, or a delayed item of POST /api/v1/push")
 }
 
+// messageNames ignores the producer, which the broker sets itself.
 func messageNames(more ...string) *Names {
-	return NewNames(append([]string{KindQueue, KindPartition, KindTransactionID, "payload", memberHeaders}, more...)...).
+	return NewNames(append([]string{KindQueue, KindPartition, KindTransactionID, "payload", memberHeaders, "traceId"}, more...)...).
 		Ignoring("producerSub").Mistake("body", "payload").Mistake("partitionKey", KindPartition)
 }
 
@@ -52,6 +56,9 @@ func readPush(body []byte) ([]PushItem, Warnings, error) {
 		return true, p.objects(pushItemNames, &f, func() error {
 			last = pushItem(&f, &last, f.Raw("payload"))
 			if delay, later := f.delay(len(items)); later {
+				if last.HasTrace {
+					f.Reject("traceId", "a delayed item cannot have one; send it in %q", memberHeaders)
+				}
 				delayed = append(delayed, delay)
 			}
 			items = append(items, last)
@@ -80,6 +87,7 @@ func pushItem(f *Fields, last *PushItem, payload []byte) PushItem {
 		Payload:       payload,
 		Headers:       f.headersAfter(last.Headers),
 	}
+	item.TraceID, item.HasTrace = f.optionalUUID("traceId")
 	switch {
 	case item.Queue == "":
 		f.Fail(f.failure("missing field `queue`: a name of 1 to 255 characters is needed"))

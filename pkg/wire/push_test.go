@@ -14,10 +14,10 @@ import (
 
 func TestPushItemsAreReadAsSent(t *testing.T) {
 	t.Parallel()
-	body := []byte(` {"other":[1,{"a":2}],"items":[
-		{"queue":"q","payload":  {"a" : 1, "a":2}  ,"traceId":"junk","producerSub":5},
+	body := []byte(` {"items":[
+		{"queue":"q","payload":  {"a" : 1, "a":2}  ,"traceId":null,"producerSub":5},
 		{"partition":"p","transactionId":"t\u003c1","queue":"q","payload":null},
-		{"partition":null,"transactionId":"","queue":"\u0071","payload":"\ud800","payload2":1},
+		{"partition":null,"transactionId":"","queue":"\u0071","payload":"\ud800"},
 		{"queue":"q","payload":1e999999}]} `)
 	items, err := wire.ParsePush(body)
 	require.NoError(t, err)

@@ -11,7 +11,7 @@ options:
     flag: {name: task, usage: label for pops and lists}
     form: {section: labels, label: Task, effect: "Selects this queue in pops, lists and statistics by task."}
   - option: {name: leaseTime, field: LeaseTime, type: integer, unit: seconds, default: 300}
-    doc: {section: delivery, defaultNote: "but **60** in a queue that a push or pop created, unless its tenant has a default", range: "0 counts as 60", text: How long a consumer has to acknowledge a message.}
+    doc: {section: delivery, defaultNote: "but 60 in a queue that a push or pop created, unless its tenant has a default", range: "0 counts as 60", text: How long a consumer has to acknowledge a message.}
     flag: {name: lease-time, usage: length of a lease}
     form: {section: delivery, label: Lease time, min: 1,
       effect: A batch that is not acknowledged within this time is delivered again. A queue that a push or pop created starts with 60 seconds unless the queue defaults set one.}
@@ -33,19 +33,16 @@ options:
       text: "Lets a pop that finds fewer than `batch` messages wait this long for more. It applies to pops of a whole queue with `wait=true` and a `batch` above 1. It is clamped to between 0 and one minute."}
     flag: {name: min-pop-wait, usage: how long a waiting pop lingers to fill its batch}
     form: {section: delivery, label: Wait for a full batch, zero: none, effect: A waiting pop that finds less than a full batch waits this long for more.}
-  - option: {name: retryLimit, field: RetryLimit, type: integer, default: 3}
+  - option: {name: retryLimit, field: RetryLimit, type: integer, default: 10}
     doc: {section: failures, text: "How often a message is redelivered after `failed`, per group. The next failure gives it up."}
     flag: {name: retry-limit, usage: how often a failed message is delivered again}
     form: {section: failures, label: Retry limit, unit: retries, effect: How often a failed message is delivered again to a group. The next failure gives it up.}
-  - option: {name: retryDelay, field: RetryDelay, type: integer, unit: milliseconds, default: 1000}
-    doc: {section: failures, defaultNote: inactive, text: "How long the partition waits after a `failed` ack, if `retryDelayActive` is true."}
-    flag: {name: retry-delay, enables: retryDelayActive, usage: wait after a failure}
-    form: {section: failures, label: Retry delay, default: 0, zero: none,
+  - option: {name: retryDelay, field: RetryDelay, type: integer, unit: milliseconds, default: 2000}
+    doc: {section: failures, text: "How long the partition waits after a `failed` ack. 0 means not at all."}
+    flag: {name: retry-delay, usage: wait after a failure; 0 means none}
+    form: {section: failures, label: Retry delay, zero: none,
       effect: "How long the partition waits after a failure. Without a delay, a short outage can use up all retries."}
-  - option: {name: retryDelayActive, field: RetryDelayActive, type: boolean, default: false}
-    doc: {section: failures, text: "Turns `retryDelay` on. If you omit it, a `retryDelay` other than 1000 sets it."}
-    flag: {name: retry-delay-active, usage: turn the retry delay on or off}
-  - option: {name: retryBackoff, field: RetryBackoff, type: factor, default: 1}
+  - option: {name: retryBackoff, field: RetryBackoff, type: factor, default: 2}
     doc: {section: failures, text: "Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter."}
     flag: {name: retry-backoff, usage: multiply the delay by this for each further failure}
     form: {section: failures, label: Backoff factor, needs: retryDelay, unit: times, effect: Multiplies the delay for each further failure of the same message.}
@@ -65,7 +62,7 @@ options:
       effect: "Dead-lettering lets the group go on. Halting keeps the order, and someone has to retry or skip the message."}
   - option: {name: deadLetterQueue, field: DeadLetterQueue, type: boolean, default: true}
     doc: {section: failures,
-      text: "If **both** this and `dlqAfterMaxRetries` are false, a message with no retry left is dropped instead of dead-lettered. An ack with `dlq` always dead-letters."}
+      text: "If both this and `dlqAfterMaxRetries` are false, a message with no retry left is dropped instead of dead-lettered. An ack with `dlq` always dead-letters."}
     flag: {name: dlq, also: dlqAfterMaxRetries, usage: keep a message with no retry left as a dead letter; false drops it}
     form: {section: failures, label: Keep dead letters, effect: "If this is off, a message that would be dead-lettered after its last retry is dropped."}
   - option: {name: dlqAfterMaxRetries, field: DLQAfterMaxRetries, type: boolean, default: true}
@@ -74,8 +71,6 @@ options:
     doc: {section: size, text: "With this many messages pending, [pushes are rejected](../producing.md#full-queues) with 429. The limit is soft, and 0 means none."}
     flag: {name: max-size, usage: reject pushes from this many pending messages; 0 means no limit}
     form: {section: size, label: Limit of pending messages, unit: messages, zero: no limit, effect: "With this many messages pending, pushes are rejected."}
-  - option: {name: maxSizeActive, field: MaxSizeActive, type: boolean, default: true, optional: true}
-    doc: {section: size, text: "`false` keeps `maxSize` from taking effect. Responses have it only then."}
   - option: {name: retentionEnabled, field: RetentionEnabled, type: boolean, default: false}
     doc: {section: retention, text: "Turns `retentionSeconds` and `completedRetentionSeconds` on."}
     flag: {name: retention-enabled, usage: turn both kinds of retention on or off}
@@ -91,7 +86,7 @@ options:
       effect: Deletes older messages that every group has consumed. A group that has stopped reading keeps them stored.}
   - option: {name: maxWaitTimeSeconds, field: MaxWaitTime, type: integer, unit: seconds, default: 0}
     doc: {section: retention,
-      text: "Deletes messages older than this within seconds, consumed or not, and **regardless of `retentionEnabled`**. They do not become dead letters. 0 means never."}
+      text: "Deletes messages older than this within seconds, consumed or not, and regardless of `retentionEnabled`. They do not become dead letters. 0 means never."}
     flag: {name: max-wait-time, usage: delete messages at this age even without retention; 0 means never}
     form: {section: retention, label: Expiry, zero: "off",
       effect: "Deletes older messages, pending or not, even while retention is off. They do not become dead letters."}
@@ -100,10 +95,8 @@ options:
     flag: {name: encrypt, usage: encrypt new payloads; only end-encryption undoes that}
     form: {section: size, label: Encrypt payloads, effect: Encrypts new payloads before they are stored. The brokers need QUEEN_ENCRYPTION_KEY.}
   - option: {name: priority, field: Priority, type: integer, default: 0, negative: true}
-    doc: {section: unused, text: Has no effect and may be negative. Use `fairnessWeights` or separate queues instead.}
-    flag: {name: priority, usage: is stored but has no effect}
-  - option: {name: ttl, field: TTL, type: integer, unit: seconds, default: 3600}
-    doc: {section: unused, text: "Has no effect. Use `retentionSeconds` or `maxWaitTimeSeconds` instead."}
+    doc: {section: labels, text: "A pop by namespace or task takes from the queues with the highest priority first."}
+    flag: {name: priority, usage: pops by namespace or task take from higher priorities first}
   - option: {name: partitionIdleSeconds, field: PartitionIdle, type: integer, unit: seconds, default: 0, clampMin: 0}
     doc: {section: retention,
       text: "[Removes an empty partition](services.md#the-maintainer) this long after its last use, but not within `dedupWindowSeconds`. 0 leaves that to the maintainer's `PARTITION_CLEANUP_DAYS`."}
@@ -124,6 +117,6 @@ options:
       effect: 'With {"vip": 10}, the share vip gets ten messages for each one of another share.'}
 
 # The order in which released brokers report errors and warnings. New options follow these without being listed.
-releasedOrder: [leaseTime, retryLimit, retryDelay, retryDelayActive, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize, maxSizeActive,
-  ttl, delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds,
+releasedOrder: [leaseTime, retryLimit, retryDelay, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize,
+  delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds,
   deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled, namespace, task]

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"cmp"
 	"regexp"
 	"time"
 )
@@ -20,31 +19,7 @@ type Redrive struct {
 	ToQueue                         string // Queue, if none was given
 	Limit                           int
 	DryRun                          bool
-}
-
-var redriveNames = NewNames(KindQueue, "consumerGroup", KindPartition, "from", "to", "errorContains", "toQueue", "limit", "dryRun", "cause").Strict()
-
-// ReadRedrive reads the body of a redrive.
-//
-// Deprecated: It rejects the member onlyGroup, which brokers accept.
-func ReadRedrive(body []byte) (Redrive, error) {
-	f := ReadOptionalObject(body, redriveNames)
-	f.rejectNull("consumerGroup", KindPartition, "errorContains", "toQueue", "dryRun", "cause")
-	r := Redrive{
-		Queue: f.Name(KindQueue, KindQueue), ConsumerGroup: f.Name("consumerGroup", KindGroup), Partition: f.Name(KindPartition, KindPartition),
-		From: f.Time("from"), To: f.Time("to"), ErrorContains: f.TextUpTo("errorContains", MaxErrorBytes), Cause: f.Cause("cause"),
-		Limit: f.Limit("limit", RedriveLimitDefault, 1, RedriveLimitMax), DryRun: f.Bool("dryRun", false),
-	}
-	r.ToQueue = cmp.Or(f.Name("toQueue", KindQueue), r.Queue)
-	switch {
-	case r.Queue == "":
-		f.Fail(badBody("member \"queue\" is required; %s", redriveNames.list()))
-	case r.ErrorContains == "" && f.Given("errorContains"):
-		f.Invalid("errorContains", "a text that is not empty")
-	case !r.To.IsZero() && r.From.After(r.To):
-		f.Reject("from", "must not be later than to")
-	}
-	return r, f.err
+	OnlyGroup                       *bool // nil if the request does not say
 }
 
 var causeForm = regexp.MustCompile(`^[0-9a-f]{32}$`)

@@ -22,7 +22,7 @@ func TestAckStatusesAreNormalised(t *testing.T) {
 	for sent, want := range map[string]string{
 		`null`: "completed", `"completed"`: "completed", `"success"`: "completed", `"acked"`: "completed", `"ok"`: "completed",
 		`"retry"`: "retry", `"dlq"`: "dlq", `"failed"`: "failed",
-		`""`: "failed", `"Completed"`: "completed", `"nack"`: "failed", `"DLQ"`: "dlq", `"OK"`: "completed",
+		`"Completed"`: "completed", `"DLQ"`: "dlq", `"OK"`: "completed",
 	} {
 		req, err := wire.ParseAck([]byte(`{"transactionId":"t","status":` + sent + `}`))
 		require.NoError(t, err)
@@ -33,7 +33,7 @@ func TestAckStatusesAreNormalised(t *testing.T) {
 func TestAckDefaults(t *testing.T) {
 	t.Parallel()
 	for _, body := range []string{
-		`{}`, `{"transactionId":null,"partitionId":null,"status":null,"consumerGroup":null,"leaseId":null,"error":null,"x":[]}`,
+		`{}`, `{"transactionId":null,"partitionId":null,"status":null,"consumerGroup":null,"leaseId":null,"error":null}`,
 	} {
 		req, err := wire.ParseAck([]byte(body))
 		require.NoError(t, err)
@@ -120,7 +120,7 @@ func TestTransactionsAreFlattened(t *testing.T) {
 	require.Equal(t, []string{"l1", "l2"}, req.RequiredLeases)
 	require.False(t, req.HasRiders())
 	require.Equal(t, []wire.TxOp{
-		{Push: wire.PushItem{Queue: "q", Partition: "Default", Payload: []byte("1")}, TraceID: uuid.MustParse(traceText), HasTrace: true},
+		{Push: wire.PushItem{Queue: "q", Partition: "Default", Payload: []byte("1"), TraceID: uuid.MustParse(traceText), HasTrace: true}},
 		{Push: wire.PushItem{Queue: "q", Partition: "p", Payload: []byte(`{"a":1}`)}},
 		{Push: wire.PushItem{Queue: "r", Partition: "Default", TransactionID: "t9", Payload: []byte("{}")}},
 		{Kind: wire.TxAck, Ack: wire.AckItem{
@@ -137,7 +137,7 @@ func TestRidersAreKeptVerbatim(t *testing.T) {
 		`{"operations":[],"kv":[{"op":"get"}]}`:                               {KV: json.RawMessage(`[{"op":"get"}]`)},
 		`{"kv" : [ {"op":"get"} , 7 ] }`:                                      {KV: json.RawMessage(`[ {"op":"get"} , 7 ]`)},
 		`{"timers":[["\u0000"],{"a":1,"a":2}],"kv":null}`:                     {Timers: json.RawMessage(`[["\u0000"],{"a":1,"a":2}]`)},
-		`{"kv":[],"timers":[1e400],"requiredLeases":["l"]}`:                   {Timers: json.RawMessage(`[1e400]`), RequiredLeases: []string{"l"}},
+		`{"kv":[],"timers":[1e400],"requiredLeases":[]}`:                      {Timers: json.RawMessage(`[1e400]`)},
 		`{"\u006bv":["["],"operations":[{"type":"push","items":[]}]}`:         {KV: json.RawMessage(`["["]`)},
 		`{"kv":[{"op":7,"value":"getPrefix"}],"timers":[{"op":"getPrefix"}]}`: {KV: json.RawMessage(`[{"op":7,"value":"getPrefix"}]`), Timers: json.RawMessage(`[{"op":"getPrefix"}]`)},
 		`{"timers":[{}],"operations":[{"type":"ack"}],"kv":[{},{"x":[]}]}`:    {KV: json.RawMessage(`[{},{"x":[]}]`), Timers: json.RawMessage(`[{}]`), Ops: []wire.TxOp{{Kind: wire.TxAck, Ack: wire.AckItem{Status: "completed", Group: "__QUEUE_MODE__"}}}},
@@ -156,24 +156,9 @@ func TestRidersAreKeptVerbatim(t *testing.T) {
 	}
 }
 
-// The type of an operation determines which members it has.
-func TestMembersOfTheOtherOperationAreUnknown(t *testing.T) {
+func TestATransactionKeepsItsPayloadsAsSent(t *testing.T) {
 	t.Parallel()
-	req, err := wire.ParseTransaction([]byte(`{"operations" : [
-		{"queue":5,"partition":[],"payload":1,"payload":2,"traceId":"junk","items":7,"type":"ack","transactionId":"t"} ,
-		{"status":5,"error":{},"leaseId":[],"partitionId":1,"consumerGroup":false,"transactionId":"u","\u0074ype":"pu\u0073h","queue":"q","items":null,"data":[1]},
-		{"items":[{"queue":"q","payload":` + nested(512) + `,"status":5}],"type":"push"}]}`))
-	require.NoError(t, err)
-	require.Equal(t, []wire.TxOp{
-		{Kind: wire.TxAck, Ack: wire.AckItem{TransactionID: "t", Status: "completed", Group: "__QUEUE_MODE__"}},
-		{Push: wire.PushItem{Queue: "q", Partition: "Default", TransactionID: "u", Payload: []byte("[1]")}},
-		{Push: wire.PushItem{Queue: "q", Partition: "Default", Payload: []byte(nested(512))}},
-	}, req.Ops)
-}
-
-func TestPayloadTakesPrecedenceOverData(t *testing.T) {
-	t.Parallel()
-	body := []byte(`{"operations":[{"type":"push","queue":"q","data":1,"payload":{"k" : null}},{"type":"push","queue":"q","payload":null}]}`)
+	body := []byte(`{"operations":[{"type":"push","queue":"q","data":{"k" : null}},{"type":"push","queue":"q","payload":null}]}`)
 	req, err := wire.ParseTransaction(body)
 	require.NoError(t, err)
 	require.Equal(t, `{"k" : null}`, string(req.Ops[0].Push.Payload))
@@ -185,11 +170,12 @@ func TestTransactionErrorsStateTheLocation(t *testing.T) {
 	t.Parallel()
 	const start = `{"operations":[{"type":"ack"},`
 	for body, want := range map[string]string{
-		start + `{"type":"push","items":[{"queue":"q","data":1},{"queue":5}]}]}`: "operations[1].items[1].queue: a string is allowed here, got a number",
-		start + `{"type":"push","queue":"q","data":1,"traceId":"no"}]}`:          `operations[1].traceId: "no" is not a UUID`,
-		start + `{"type":"push","queue":"q","payload":` + nested(513) + `}]}`:    "operations[1].payload: nested deeper than 512 levels",
-		start + `{"type":"push","items":[],"items":[]}]}`:                        `operations[1]: key "items" is given twice`,
-		start + `{"type":"ack","status":"ok","status":null}]}`:                   `operations[1]: key "status" is given twice`,
+		start + `{"type":"push","items":[{"queue":"q","data":1},{"queue":5}]}]}`:       "operations[1].items[1].queue: a string is allowed here, got a number",
+		`{"operations":[{"type":"push","queue":"q","data":1}],"requiredLeases":["l"]}`: "requiredLeases: only an ack checks a lease, so add one for a leased message, or leave the list out",
+		start + `{"type":"push","queue":"q","data":1,"traceId":"no"}]}`:                `operations[1].traceId: "no" is not a UUID`,
+		start + `{"type":"push","queue":"q","payload":` + nested(513) + `}]}`:          "operations[1].payload: nested deeper than 512 levels",
+		start + `{"type":"push","items":[],"items":[]}]}`:                              `operations[1]: key "items" is given twice`,
+		start + `{"type":"ack","status":"ok","status":null}]}`:                         `operations[1]: key "status" is given twice`,
 		start + `7]}`:         "operations[1]: an object is allowed here, got a number",
 		start + `{"type":}]}`: `invalid character '}' at start of value within "/operations/1/type" after offset 38`,
 		start + `{"type":"ack"}],"requiredLeases":["a",{}]}`:     "requiredLeases[1]: a string is allowed here, got an object",
@@ -231,12 +217,12 @@ func TestBadTransactionsAreRejected(t *testing.T) {
 	require.EqualError(t, err, "segments transaction supports only push and ack operations")
 }
 
-func TestExtendNeverFails(t *testing.T) {
+func TestExtensionsAreClamped(t *testing.T) {
 	t.Parallel()
 	for body, want := range map[string]int{
-		``: 60, `{}`: 60, `null`: 60, `x`: 60, `[]`: 60, `{"seconds":null}`: 60, `{"seconds":"5"}`: 5,
-		`{"Seconds":5}`: 5, `{"seconds":5}x`: 60, `{"seconds":5`: 60, `{"seconds":true}`: 60, "{\"seconds\":5,\"x\":\"\xff\"}": 60,
-		`{"seconds":1e400}`: 2147483647, `{"seconds":0.4}`: 1, ` {"x":{},"seconds":5} `: 5,
+		``: 60, `{}`: 60, `null`: 60, `{"seconds":null}`: 60, `{"seconds":"5"}`: 5,
+		`{"Seconds":5}`:     5,
+		`{"seconds":1e400}`: 2147483647, `{"seconds":0.4}`: 1, ` {"seconds":5} `: 5,
 		`{"seconds":5}`: 5, `{"seconds":0}`: 1, `{"seconds":-7}`: 1, `{"seconds":2.9}`: 2, `{"seconds":1e99}`: 2147483647,
 	} {
 		require.Equal(t, want, wire.ParseExtend([]byte(body)), body)
@@ -250,12 +236,10 @@ func TestConfigureFoldsLabelsAndOptions(t *testing.T) {
 		merge         bool
 	}{
 		"nothing":              {`{"queue":"q"}`, `{}`, false},
-		"options":              {`{"queue":"q","options":{"leaseTime":5,"unknown":"\u0000","replace":true}}`, `{"leaseTime":5}`, false},
+		"options":              {`{"queue":"q","options":{"leaseTime":5}}`, `{"leaseTime":5}`, false},
 		"top level":            {`{"queue":"q","leaseTime":5,"deadLetterQueue":false}`, `{"leaseTime":5,"deadLetterQueue":false}`, false},
-		"options win":          {`{"queue":"q","leaseTime":5,"options":{"retryLimit":1}}`, `{"retryLimit":1}`, false},
 		"labels on top":        {`{"queue":"q","namespace":"n","task":"t","options":{}}`, `{"namespace":"n","task":"t"}`, false},
-		"labels inside":        {`{"queue":"q","namespace":"n","options":{"namespace":"m"}}`, `{"namespace":"m"}`, false},
-		"null labels":          {`{"queue":"q","namespace":null,"task":"","options":{"ttl":1}}`, `{"ttl":1}`, false},
+		"null labels":          {`{"queue":"q","namespace":null,"task":"","options":{"maxSize":1}}`, `{"maxSize":1}`, false},
 		"null is kept":         {`{"queue":"q","options":{"leaseTime":null}}`, `{"leaseTime":null}`, false},
 		"null options":         {`{"queue":"q","options":null}`, `{}`, false},
 		"merge":                {`{"queue":"q","mode":"merge"}`, `{}`, true},
@@ -266,7 +250,7 @@ func TestConfigureFoldsLabelsAndOptions(t *testing.T) {
 		"escaped label":        {`{"queue":"q","namespace":"a\"\u0062"}`, `{"namespace":"a\"b"}`, false},
 		"null mode":            {`{"queue":"q","mode":null}`, `{}`, false},
 		"empty queue is legal": {`{"queue":""}`, `{}`, false},
-		"bounds":               {`{"queue":"q","options":{"ttl":2147483647,"priority":-2147483648}}`, `{"ttl":2147483647,"priority":-2147483648}`, false},
+		"bounds":               {`{"queue":"q","options":{"maxSize":2147483647,"priority":-2147483648}}`, `{"maxSize":2147483647,"priority":-2147483648}`, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -309,39 +293,35 @@ func TestPopQueries(t *testing.T) {
 		return q
 	}
 	for query, want := range map[string]wire.PopQuery{
-		"":                             base,
-		"unknown=1&autopilot=false":    base,
-		"autopilot=true":               with(func(q *wire.PopQuery) { q.Autopilot = true }),
-		"conflation=false":             with(func(q *wire.PopQuery) { q.Conflation = wire.ConflationOff }),
-		"conflation=1&consumerGroup=g": with(func(q *wire.PopQuery) { q.Conflation, q.Group = wire.ConflationOn, "g" }),
-		"batch=0":                      base,
-		"batch=-5":                     base,
-		"batch=7":                      with(func(q *wire.PopQuery) { q.Batch, q.BatchGiven = 7, true }),
-		"batch=7&batch=8":              with(func(q *wire.PopQuery) { q.Batch, q.BatchGiven = 7, true }),
-		"partitions=0":                 with(func(q *wire.PopQuery) { q.Partitions, q.PartitionsGiven = 0, true }),
-		"partitions=-1":                with(func(q *wire.PopQuery) { q.Partitions, q.PartitionsGiven = 0, true }),
-		"leaseSeconds=-1":              base,
-		"leaseSeconds=9":               with(func(q *wire.PopQuery) { q.LeaseSeconds = 9 }),
-		"autoAck=true&wait=true":       with(func(q *wire.PopQuery) { q.AutoAck, q.Wait = true, true }),
-		"timeout=0":                    with(func(q *wire.PopQuery) { q.Timeout = 0 }),
-		"timeout=1500":                 with(func(q *wire.PopQuery) { q.Timeout = 1500 * time.Millisecond }),
-		"consumerGroup=":               base,
-		"consumerGroup=g%20h":          with(func(q *wire.PopQuery) { q.Group = "g h" }),
-		"subscriptionMode=new":         with(func(q *wire.PopQuery) { q.SubMode = "new" }),
-		"subscriptionMode=new-only":    with(func(q *wire.PopQuery) { q.SubMode = "new" }),
-		"subscriptionMode=anything":    base,
-		"subscriptionMode=":            base,
-		"subscriptionMode=%00":         base,
-		"subscriptionFrom=1577836800":  with(func(q *wire.PopQuery) { q.SubFrom = "2020-01-01T00:00:00Z" }),
-		"subscription_from=NOW":        with(func(q *wire.PopQuery) { q.SubFrom = "now" }),
-		"subscriptionFrom=":            base,
-		"subscriptionMode=Latest":      with(func(q *wire.PopQuery) { q.SubMode = "new" }),
-		"auto-ack=1&WAIT=True":         with(func(q *wire.PopQuery) { q.AutoAck, q.Wait = true, true }),
-		"timeout=2147483647":           with(func(q *wire.PopQuery) { q.Timeout = 2147483647 * time.Millisecond }),
-		"subscriptionFrom=now":         with(func(q *wire.PopQuery) { q.SubFrom = "now" }),
-		"namespace=n&task=t%2Fu":       with(func(q *wire.PopQuery) { q.Namespace, q.Task = "n", "t/u" }),
-		"wait=false&autoAck=false":     base,
-		"batch=2147483647&timeout=1":   with(func(q *wire.PopQuery) { q.Batch, q.BatchGiven, q.Timeout = 2147483647, true, time.Millisecond }),
+		"":                                     base,
+		"_=1&autopilot=false":                  base,
+		"autopilot=true":                       with(func(q *wire.PopQuery) { q.Autopilot = true }),
+		"conflation=false":                     with(func(q *wire.PopQuery) { q.Conflation = wire.ConflationOff }),
+		"conflation=1&consumerGroup=g":         with(func(q *wire.PopQuery) { q.Conflation, q.Group = wire.ConflationOn, "g" }),
+		"batch=0":                              base,
+		"batch=-5":                             base,
+		"batch=7":                              with(func(q *wire.PopQuery) { q.Batch, q.BatchGiven = 7, true }),
+		"partitions=0":                         with(func(q *wire.PopQuery) { q.Partitions, q.PartitionsGiven = 0, true }),
+		"partitions=-1":                        with(func(q *wire.PopQuery) { q.Partitions, q.PartitionsGiven = 0, true }),
+		"leaseSeconds=-1":                      base,
+		"leaseSeconds=9":                       with(func(q *wire.PopQuery) { q.LeaseSeconds = 9 }),
+		"autoAck=true&wait=true":               with(func(q *wire.PopQuery) { q.AutoAck, q.Wait = true, true }),
+		"timeout=0":                            with(func(q *wire.PopQuery) { q.Timeout = 0 }),
+		"timeout=1500":                         with(func(q *wire.PopQuery) { q.Timeout = 1500 * time.Millisecond }),
+		"consumerGroup=g%20h":                  with(func(q *wire.PopQuery) { q.Group = "g h" }),
+		"consumerGroup=g&subscriptionMode=new": with(func(q *wire.PopQuery) { q.Group, q.SubMode = "g", "new" }),
+		"consumerGroup=g&subscriptionMode=new-only":   with(func(q *wire.PopQuery) { q.Group, q.SubMode = "g", "new" }),
+		"subscriptionMode=":                           base,
+		"consumerGroup=g&subscriptionFrom=1577836800": with(func(q *wire.PopQuery) { q.Group, q.SubFrom = "g", "2020-01-01T00:00:00Z" }),
+		"consumerGroup=g&subscription_from=NOW":       with(func(q *wire.PopQuery) { q.Group, q.SubFrom = "g", "now" }),
+		"subscriptionFrom=":                           base,
+		"consumerGroup=g&subscriptionMode=Latest":     with(func(q *wire.PopQuery) { q.Group, q.SubMode = "g", "new" }),
+		"auto-ack=1&WAIT=True":                        with(func(q *wire.PopQuery) { q.AutoAck, q.Wait = true, true }),
+		"timeout=2147483647":                          with(func(q *wire.PopQuery) { q.Timeout = 2147483647 * time.Millisecond }),
+		"consumerGroup=g&subscriptionFrom=now":        with(func(q *wire.PopQuery) { q.Group, q.SubFrom = "g", "now" }),
+		"namespace=n&task=t%2Fu":                      with(func(q *wire.PopQuery) { q.Namespace, q.Task = "n", "t/u" }),
+		"wait=false&autoAck=false":                    base,
+		"batch=2147483647&timeout=1":                  with(func(q *wire.PopQuery) { q.Batch, q.BatchGiven, q.Timeout = 2147483647, true, time.Millisecond }),
 	} {
 		values, err := url.ParseQuery(query)
 		require.NoError(t, err)

@@ -133,6 +133,7 @@ func (u *simpleReader) ackItem(last *AckItem) AckItem {
 			u.need(false)
 		}
 	}
+	u.need(item.Error == "" || seen&bitStatus != 0)
 	return item
 }
 

@@ -66,8 +66,7 @@ func ReadStreamQuery(body []byte) (StreamQuery, Warnings, error) {
 	return q, f.Warnings(), f.err
 }
 
-// ReadStateRead reads the body of POST /streams/v1/state/get. A filter of the wrong type is ignored
-// with a warning.
+// ReadStateRead reads the body of POST /streams/v1/state/get.
 func ReadStateRead(body []byte) (StateRead, Warnings, error) {
 	var r StateRead
 	f := readObject(body, stateReadNames, func(p *parser, name string) (bool, error) {
@@ -91,13 +90,13 @@ func ReadStateRead(body []byte) (StateRead, Warnings, error) {
 	r.QueryID, r.PartitionID = f.requiredUUID("query_id"), f.requiredUUID("partition_id")
 	r.KeyPrefix = f.stateKey("key_prefix")
 	if keys := f.get("keys"); keys != nil && keys[0] != '[' {
-		f.Warn("keys is not an array and is ignored")
+		f.Invalid("keys", "an array of strings")
 	}
 	switch text, given := f.scalar("ripe_at_or_before"); {
 	case jsontext.Value(text).Kind() == '0' && json.Valid([]byte(text)):
 		r.RipeAt = json.Number(text)
 	case given:
-		f.Warn("ripe_at_or_before is not a number and is ignored")
+		f.Invalid("ripe_at_or_before", "a number")
 	}
 	return r, f.Warnings(), f.err
 }

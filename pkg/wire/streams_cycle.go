@@ -34,7 +34,8 @@ type SinkItem struct {
 // CycleAck is the ack of a cycle's source batch.
 type CycleAck struct {
 	LeaseID, TransactionID string
-	OK                     bool
+	OK, HasOffset          bool
+	Offset                 int64
 	Count                  int
 }
 
@@ -44,7 +45,7 @@ var (
 			Unsupported("expected_version", `"expected_version" in an element of "state_ops"`)
 	stateOpNames = NewNames("type", "key", "value", "expected_version").Mistake("version", "expected_version").
 			Mistake("op", "type").Mistake("val", "value")
-	sinkNames     = itemNames("data", "traceId", "messageId")
+	sinkNames     = itemNames("data", "messageId")
 	cycleAckNames = ackItemNames("count")
 )
 
@@ -55,7 +56,7 @@ type cycleReader struct {
 	lastPush   PushItem
 	stateBytes int
 	counted    bool // the ack has a count
-	positioned bool // the ack has an offset
+	failed     bool // the ack has that status
 }
 
 // ReadCycle reads the body of POST /streams/v1/cycle. It stops with ErrStateTooLarge at the state
@@ -66,14 +67,17 @@ func ReadCycle(body []byte) (CycleRequest, Warnings, error) {
 	c.req.QueryID, c.req.PartitionID = f.requiredUUID("query_id"), f.requiredUUID("partition_id")
 	c.req.Group = groupOrDefault(f.Name("consumer_group", KindGroup))
 	c.req.ReleaseLease = f.Bool("release_lease", true)
-	if a := c.req.Ack; a != nil && a.OK && !c.req.ReleaseLease && a.TransactionID == "" && !c.positioned {
+	if a := c.req.Ack; a != nil && a.OK && !c.req.ReleaseLease && a.TransactionID == "" && !a.HasOffset {
 		switch {
 		case !c.counted:
-			f.Warn(`an ack without "count" acknowledges nothing when "release_lease" is false`)
+			f.Fail(f.failure(`when "release_lease" is false, the ack needs "transactionId", "offset" or "count"`))
 		case a.Count > 0 && len(c.req.StateOps)+len(c.req.Sinks) == 0:
 			f.Warn(`a cycle that writes nothing and keeps its lease acknowledges the next messages each time that it is sent; ` +
 				`add "transactionId" to its ack to make it safe to repeat`)
 		}
+	}
+	if c.failed && len(c.req.StateOps)+len(c.req.Sinks) > 0 {
+		f.Fail(f.failure(`a cycle whose ack is "failed" cannot have state_ops or push_items, because its batch comes again; use "retry" to store them all the same`))
 	}
 	return c.req, f.Warnings(), f.err
 }
@@ -102,7 +106,7 @@ func (c *cycleReader) stateOp() error {
 	}
 	if op.Type == "upsert" {
 		if op.Value = f.Raw("value"); op.Value == nil {
-			f.Warn(`an upsert without "value" stores {}`)
+			f.Fail(f.failure("missing field `value`: an upsert needs one"))
 		}
 	}
 	if f.Given("expected_version") {
@@ -133,11 +137,11 @@ func (c *cycleReader) ack(p *parser) error {
 	}
 	item := ackItem(f, &AckItem{})
 	if item.Status == AckDLQ || item.Status == AckUnprocessable {
-		f.Warn(`a cycle stores no dead letter, so status "` + item.Status + `" counts as "failed"`)
+		f.Reject("status", "a cycle stores no dead letter; send %q to /api/v1/ack", item.Status)
 	}
-	c.counted, c.positioned = f.Given("count"), item.HasOffset
+	c.counted, c.failed = f.Given("count"), item.Status == AckFailed
 	c.req.Ack = &CycleAck{
-		LeaseID: item.LeaseID, TransactionID: item.TransactionID, OK: item.Status == AckCompleted,
+		LeaseID: item.LeaseID, TransactionID: item.TransactionID, OK: item.Status == AckCompleted, HasOffset: item.HasOffset, Offset: item.Offset,
 		Count: f.Clamped("count", 0, 0, math.MaxInt32),
 	}
 	return f.err
@@ -179,5 +183,5 @@ type CycleAckResult struct {
 	Success  bool `json:"success"`
 	Count    int  `json:"count"`
 	Released bool `json:"lease_released"`
-	DLQ      bool `json:"dlq"` // always false
+	DLQ      bool `json:"dlq"` // the failure came after the ack of a later message
 }

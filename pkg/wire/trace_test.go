@@ -16,7 +16,7 @@ func TestParseTrace(t *testing.T) {
 		`{"transactionId":"t","partitionId":"p","data":null}`: {
 			TransactionID: "t", PartitionID: "p", ConsumerGroup: wire.QueueModeGroup, EventType: "info", Data: []byte(`null`),
 		},
-		`{"transactionId":"t","partitionId":"p","data":{"a": 1},"consumerGroup":"g","eventType":"e","traceNames":["a",1,null,{"x":[]},"","b"],"workerId":7}`: {
+		`{"transactionId":"t","partitionId":"p","data":{"a": 1},"consumerGroup":"g","eventType":"e","traceNames":["a",1,null,{"x":[]},"","b"]}`: {
 			TransactionID: "t", PartitionID: "p", ConsumerGroup: "g", EventType: "e", Data: []byte(`{"a": 1}`), Names: []string{"a", "b"},
 		},
 		`{"transactionId":"t","partitionId":"p","data":1,"traceNames":"one","consumerGroup":null,"eventType":null}`: {
@@ -48,29 +48,5 @@ func TestParseTrace(t *testing.T) {
 	} {
 		_, err := wire.ParseTrace([]byte(body))
 		require.EqualError(t, err, want, "%.100s", body)
-	}
-}
-
-func TestParseReplay(t *testing.T) {
-	t.Parallel()
-	for body, want := range map[string]wire.Destination{
-		"": {}, " \n": {}, `{}`: {}, `{"queue":null,"partition":null}`: {},
-		`{"queue":" a ","partition":"b"}`: {Queue: "a", Partition: "b"}, `{"partition":"b"}`: {Partition: "b"},
-	} {
-		got, err := wire.ParseReplay([]byte(body))
-		require.NoError(t, err, body)
-		require.Equal(t, want, got, body)
-	}
-	for body, want := range map[string]string{
-		`{"queue":""}`:              `bad body: member "queue" is empty: give it a value or leave it out; the known ones are queue, partition`,
-		`{"toQueue":"q"}`:           `bad body: unknown member "toQueue"; the known ones are queue, partition`,
-		`{"partition":"  "}`:        "partition must not be blank; leave it out to keep that of the dead letter",
-		`{"queue":"a","queue":"b"}`: `bad body: key "queue" is given twice`,
-		`{"queue":{}}`:              "bad body: queue: a string is allowed here, got an object",
-		`null`:                      "bad body: an object is allowed here, got null",
-		`{"queue":"a"}{}`:           "bad body: 2 bytes follow the JSON object",
-	} {
-		_, err := wire.ParseReplay([]byte(body))
-		require.EqualError(t, err, want, body)
 	}
 }

@@ -3,6 +3,7 @@ package wire
 import (
 	"encoding/json"
 	"net/http"
+	"slices"
 
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/google/uuid"
@@ -19,11 +20,9 @@ const (
 
 // TxOp is one flattened operation. Each item of a push operation becomes its own TxOp.
 type TxOp struct {
-	Kind     TxKind
-	Push     PushItem  // with TxPush
-	TraceID  uuid.UUID // with TxPush and HasTrace
-	HasTrace bool
-	Ack      AckItem // with TxAck
+	Kind TxKind
+	Push PushItem // with TxPush
+	Ack  AckItem  // with TxAck
 }
 
 // TxRequest is the body of POST /api/v1/transaction.
@@ -55,10 +54,10 @@ var operationTypes = []string{"push", "ack", "kv", "timer", "timers"}
 
 var (
 	txNames     = NewNames("operations", "requiredLeases", "kv", "timers")
-	txItemNames = itemNames("data", "traceId")
-	txPushNames = itemNames("data", "traceId", "type", "items")
+	txItemNames = itemNames("data")
+	txPushNames = itemNames("data", "type", "items")
 	txAckNames  = ackItemNames("type")
-	txTypeNames = NewNames("type")
+	txTypeNames = NewNames("type").Lenient()
 )
 
 // txReader reads a transaction.
@@ -78,6 +77,8 @@ func ReadTransaction(body []byte) (TxRequest, Warnings, error) {
 	switch {
 	case f.err != nil:
 		return TxRequest{}, nil, f.err
+	case len(t.req.RequiredLeases) > 0 && !slices.ContainsFunc(t.req.Ops, func(op TxOp) bool { return op.Kind == TxAck }):
+		return TxRequest{}, nil, badBody("requiredLeases: only an ack checks a lease, so add one for a leased message, or leave the list out")
 	case t.operations > 0 || t.req.HasRiders():
 		return t.req, f.Warnings(), nil
 	case !f.Has("operations"):
@@ -151,7 +152,7 @@ func (t *txReader) push(p *parser) error {
 	}
 	for _, name := range txItemNames.known {
 		if f.Given(name) {
-			p.warnOnce(name, func() string { return "member " + quote(name) + p.within() + ` is ignored beside "items"` })
+			return f.failure(`member %q is not allowed beside "items"; put it into each item`, name)
 		}
 	}
 	return nil
@@ -164,19 +165,17 @@ func (t *txReader) add(f *Fields) error {
 }
 
 // txPush reads a push item of a transaction or a stream cycle, and stores it in last. These also
-// accept "data", as an alias of "payload", and "traceId".
+// accept "data", as an alias of "payload".
 func txPush(f *Fields, last *PushItem) TxOp {
 	payload, data := f.Raw("payload"), f.Raw("data")
 	switch {
 	case payload == nil:
 		payload = data
 	case data != nil && !f.same(payload, data):
-		f.p.warnOnce("data", func() string { return `member "data"` + f.p.within() + ` is ignored beside "payload"` })
+		f.Fail(f.failure(`"data" and "payload" differ; they are two names of one member, so send one`))
 	}
 	*last = pushItem(f, last, payload)
-	op := TxOp{Kind: TxPush, Push: *last}
-	op.TraceID, op.HasTrace = f.optionalUUID("traceId")
-	return op
+	return TxOp{Kind: TxPush, Push: *last}
 }
 
 // optionalUUID reads an id that may be absent or empty.

@@ -198,22 +198,6 @@ func (f *Fields) Word(name string, words ...string) string {
 	return word
 }
 
-// WordOr is like Word, but for an unknown word it adds a warning and returns other.
-func (f *Fields) WordOr(name, other string, words ...string) string {
-	if f.get(name) == nil {
-		return ""
-	}
-	sent := f.textStart(name, words[0], MaxTextBytes)
-	word, ok := MatchWord(strings.TrimSpace(sent), words...)
-	if ok {
-		return word
-	}
-	f.p.warnOnce(name+"="+sent, func() string {
-		return "unknown " + name + " " + quote(sent) + f.p.within() + " counts as " + quote(other)
-	})
-	return other
-}
-
 // Time returns an instant in one of the forms of ParseTime. It is zero only if none is given.
 func (f *Fields) Time(name string) time.Time {
 	at, _ := f.instant(name)

@@ -43,8 +43,9 @@ type Config struct {
 	Process  Process
 	Ops      opsserver.Config
 	Postgres pgdb.Config
-	Metrics  collector.Config // process metrics written to the database
-	Rates    rates.Config     // the periodic statistics log line
+	Metrics  collector.Config    // process metrics written to the database
+	Counters *collector.Counters // written with them; nil for a service that stores no messages
+	Rates    rates.Config        // the periodic statistics log line
 }
 
 // Worker is the runtime of one process. The service passes its jobs to Run.
@@ -97,7 +98,7 @@ func (w *Worker) assemble(ctx context.Context) (err error) {
 	}
 	w.store = store.New(w.db.DB)
 	w.metrics, err = collector.New(w.cfg.Metrics, collector.Deps{
-		Store: w.store, Pool: w.db.Stat, Log: w.log, Meter: w.Meter("collector"),
+		Store: w.store, Pool: w.db.Stat, Counters: w.cfg.Counters, Log: w.log, Meter: w.Meter("collector"),
 		Replica: store.Replica{Service: w.cfg.Service, Host: w.cfg.Process.ServerID, PID: os.Getpid()},
 	})
 	if err != nil {

@@ -18,7 +18,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/labstack/echo/v4 v4.16.4
 	github.com/queenmq/queen/pkg v0.0.0-00010101000000-000000000000
-	github.com/queenmq/queen/pkg/client v0.0.0-00010101000000-000000000000
+	github.com/queenmq/queen/pkg/client v0.0.0-20270105182436-26faa559cff1
 	github.com/queenmq/queen/services/internal v0.0.0-00010101000000-000000000000
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
 	github.com/standard-webhooks/standard-webhooks/libraries v1.4.2

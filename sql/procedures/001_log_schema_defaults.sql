@@ -33,10 +33,8 @@ BEGIN
         r_columns := COALESCE(v_shared -> 'columns', '{}');
         r_source := CASE WHEN v_shared IS NULL THEN 'none' ELSE 'installation' END;
     ELSIF v_shared IS NOT NULL THEN
-        -- The installation's flag must not deactivate a value that the tenant has named.
-        r_options := (v_shared -> 'options') - CASE WHEN r_options ? 'retryDelay' THEN 'retryDelayActive' ELSE '' END
-            - CASE WHEN r_options ? 'maxSize' THEN 'maxSizeActive' ELSE '' END || r_options;
-        r_columns := queen.queue_default_columns_v1(r_options);
+        r_options := (v_shared -> 'options') || r_options;
+        r_columns := queen.queue_columns_v1(r_options);
     END IF;
 END
 $$;

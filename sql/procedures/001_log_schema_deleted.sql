@@ -8,6 +8,8 @@
 -- in traces from before generation 7, and in those of an unknown partition.
 ALTER TABLE queen.message_traces ADD COLUMN IF NOT EXISTS queue_id UUID;
 CREATE INDEX IF NOT EXISTS idx_message_traces_queue ON queen.message_traces (queue_id) WHERE queue_id IS NOT NULL;
+-- The name of its partition, for a purge. It is NULL before generation 9.
+ALTER TABLE queen.message_traces ADD COLUMN IF NOT EXISTS partition_name TEXT;
 
 CREATE INDEX IF NOT EXISTS idx_retention_history_partition ON queen.retention_history (partition_id);
 

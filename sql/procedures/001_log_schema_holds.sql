@@ -5,11 +5,10 @@
 -- which takes ACCESS EXCLUSIVE and changes only the catalogue, and builds each index under SHARE.
 -- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
 
--- Earlier releases stored retry_delay and max_queue_size without applying them. They take effect
--- only together with their flags, so that an upgrade changes no queue.
+-- Only the conversion in 012_configure.sql reads these two flags of generations 6 to 8.
 ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS retry_delay_active BOOLEAN NOT NULL DEFAULT FALSE;
 ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS max_size_active BOOLEAN NOT NULL DEFAULT FALSE;
-ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS retry_backoff DOUBLE PRECISION NOT NULL DEFAULT 1;
+ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS retry_backoff DOUBLE PRECISION NOT NULL DEFAULT 2;
 ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS retry_max_delay INTEGER NOT NULL DEFAULT 300000;
 ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS max_deliveries INTEGER NOT NULL DEFAULT 0;
 ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS on_exhausted TEXT NOT NULL DEFAULT 'dlq';

@@ -80,8 +80,26 @@ AS $$
     SELECT CASE WHEN p_replay_end > p_committed THEN queen.log_step_over_v1(p_pid, p_group, p_committed + 1) - 1 ELSE p_committed END
 $$;
 
--- Returns the offset up to which a group has completed its replays, or NULL if none of them waits for it. As
--- everywhere, the queue mode counts only if no named group has a position.
+-- Reports whether the queue mode counts as a consumer of a queue beside named groups: it has popped the queue within
+-- a week. One stray pop would otherwise keep messages pending for ever. Brokers record polls late, so a new
+-- subscription counts too.
+CREATE OR REPLACE FUNCTION queen.log_queue_mode_counts_v1(p_queue_id UUID)
+RETURNS BOOLEAN
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    RETURN EXISTS (
+        SELECT FROM queen.queues AS q CROSS JOIN LATERAL queen.consumer_last_poll_v1(q, '__QUEUE_MODE__') AS l
+        WHERE q.id = p_queue_id AND now() - INTERVAL '7 days' < greatest(l.r_at, (
+            SELECT max(m.created_at) FROM queen.consumer_groups_metadata AS m WHERE m.queue_id = q.id AND m.consumer_group = '__QUEUE_MODE__')));
+END
+$$;
+
+-- Returns the offset up to which a group has completed its replays, or NULL if none of them waits for it. The
+-- queue mode counts as in log_consumption_v1.
 CREATE OR REPLACE FUNCTION queen.log_replays_done_v1(p_pid UUID, p_group TEXT)
 RETURNS BIGINT
 LANGUAGE plpgsql STABLE COST 1
@@ -95,7 +113,8 @@ BEGIN
     RETURN (
         SELECT c.committed FROM queen.log_consumers AS c
         WHERE c.partition_id = p_pid AND c.consumer_group = p_group
-          AND (p_group <> '__QUEUE_MODE__' OR (SELECT k.r_named = 0 FROM queen.log_consumption_v1(ARRAY[p_pid]) AS k)));
+          AND (p_group <> '__QUEUE_MODE__' OR queen.log_queue_mode_counts_v1((SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = p_pid))
+               OR (SELECT k.r_named = 0 FROM queen.log_consumption_v1(ARRAY[p_pid]) AS k)));
 END
 $$;
 

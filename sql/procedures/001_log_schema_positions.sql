@@ -151,12 +151,15 @@ $$;
 
 -- Returns the consumption state of some partitions: the last completed offset, whether a lease is live,
 -- which kinds of group have a position, and the positions of the named ones. A message is completed
--- when all named groups have passed it or, if there are none, when the queue mode has.
+-- when all named groups have passed it, and also the queue mode if it counts or is alone.
 CREATE OR REPLACE FUNCTION queen.log_consumption_v1(p_pids UUID[])
 RETURNS TABLE (r_pid UUID, r_done BIGINT, r_leased BOOLEAN, r_named BIGINT, r_queue_mode BOOLEAN, r_lease TIMESTAMPTZ, r_committed BIGINT[])
 LANGUAGE sql STABLE
 AS $$
-    SELECT c.r_pid, COALESCE(min(c.r_committed) FILTER (WHERE c.r_group <> '__QUEUE_MODE__'), max(c.r_committed), -1),
+    SELECT c.r_pid,
+           CASE WHEN min(c.r_committed) < min(c.r_committed) FILTER (WHERE c.r_group <> '__QUEUE_MODE__')
+                     AND NOT queen.log_queue_mode_counts_v1((SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = c.r_pid))
+                THEN min(c.r_committed) FILTER (WHERE c.r_group <> '__QUEUE_MODE__') ELSE COALESCE(min(c.r_committed), -1) END,
            COALESCE(bool_or(c.r_leased_until > now()), FALSE),
            count(*) FILTER (WHERE c.r_group <> '__QUEUE_MODE__'),
            COALESCE(bool_or(c.r_group = '__QUEUE_MODE__'), FALSE),

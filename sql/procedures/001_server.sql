@@ -87,22 +87,24 @@ END
 $$;
 
 -- Lists the roles that store messages, and whose commits do not wait for the standbys that synchronous_standby_names
--- names. It reads the stored settings of roles and of the database too, because they reach only new sessions.
+-- names. The services set synchronous_commit in their sessions, so of those only the caller is known. An application
+-- has the stored setting of its role or the database, or else the one that this session began with.
 CREATE OR REPLACE FUNCTION queen.roles_without_standby_v1()
 RETURNS SETOF TEXT
 LANGUAGE sql STABLE
 AS $$
     SELECT r.rolname::TEXT
     FROM pg_catalog.pg_roles AS r
-    WHERE current_setting('synchronous_standby_names') <> ''
-      AND (r.rolname = session_user OR r.rolcanlogin AND NOT r.rolsuper
-           AND (has_table_privilege(r.oid, 'queen.log_segments', 'INSERT')
-                OR has_function_privilege(r.oid, 'queen.send(text, jsonb, text, text, jsonb, timestamptz)', 'EXECUTE')))
-      AND (r.rolname = session_user AND current_setting('synchronous_commit') IN ('local', 'off') OR (
-              SELECT lower(split_part(c.entry, '=', 2)) IN ('local', 'off', 'false', 'no', '0')
-              FROM pg_catalog.pg_db_role_setting AS s CROSS JOIN unnest(s.setconfig) AS c (entry)
-              WHERE s.setrole IN (0, r.oid) AND starts_with(c.entry, 'synchronous_commit=')
-                AND s.setdatabase IN (0, (SELECT d.oid FROM pg_catalog.pg_database AS d WHERE d.datname = current_database()))
-              ORDER BY s.setrole DESC, s.setdatabase DESC
-              LIMIT 1))
+    WHERE current_setting('synchronous_standby_names') <> '' AND CASE
+        WHEN r.rolname = session_user THEN current_setting('synchronous_commit')
+        WHEN r.rolcanlogin AND NOT has_table_privilege(r.oid, 'queen.log_segments', 'INSERT')
+             AND has_function_privilege(r.oid, 'queen.send(text, jsonb, text, text, jsonb, timestamptz)', 'EXECUTE')
+        THEN COALESCE((
+            SELECT lower(split_part(c.entry, '=', 2))
+            FROM pg_catalog.pg_db_role_setting AS s CROSS JOIN unnest(s.setconfig) AS c (entry)
+            WHERE s.setrole IN (0, r.oid) AND starts_with(c.entry, 'synchronous_commit=')
+              AND s.setdatabase IN (0, (SELECT d.oid FROM pg_catalog.pg_database AS d WHERE d.datname = current_database()))
+            ORDER BY s.setrole DESC, s.setdatabase DESC
+            LIMIT 1), (SELECT g.reset_val FROM pg_catalog.pg_settings AS g WHERE g.name = 'synchronous_commit'))
+        END IN ('local', 'off', 'false', 'no', '0')
 $$;

@@ -2,7 +2,7 @@
 --
 -- In a queue that CreateQueue made, it is retentionSeconds. If that rule is off, or the queue was native first, the queue has
 -- a period of its own. That ends a message only for SQS consumers (036_sqs_expiry.sql), and the log keeps it until the native
--- groups have read it too.
+-- groups have read it too. In a queue that was native first, only the options delete from the log.
 --
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
@@ -37,14 +37,4 @@ BEGIN
         WHERE q.id = p_queue_id AND s.queue_id = p_queue_id AND s.retention_since < c.at
           AND (queen.queue_max_age_v1(q) <= queen.sqs_own_period_v1(q, s)) IS NOT TRUE);
 END
-$$;
-
--- Lists the options that SQS sets in a queue. A replacement of the options keeps them unless it names them.
-CREATE OR REPLACE FUNCTION queen.sqs_options_v1(q queen.queues)
-RETURNS TEXT[]
-LANGUAGE sql IMMUTABLE
-AS $$
-    SELECT CASE WHEN NOT q.has_sqs THEN '{}' ELSE
-        '{retentionEnabled,retentionSeconds,completedRetentionSeconds,partitionIdleSeconds,encryptionEnabled}'::TEXT[]
-        || CASE WHEN q.name LIKE '%.fifo' THEN '{delayedProcessing}'::TEXT[] END END
 $$;

@@ -6,7 +6,14 @@
 -- Stages one message for each position of the arrays. It is due after p_delays_ms, or at p_times if that is 0.
 -- All delays count from one instant, so that equal ones keep the order of the request. With p_sealed, a
 -- payload is an envelope under the session's key.
-CREATE OR REPLACE FUNCTION queen.log_push_delayed_v1(
+--
+-- A message whose id is known is not staged, but returned with its position from 0 and with its original: the partition and
+-- offset of a stored one, or the id of one that waits. A waiting one counts if the two pushes, or their due times, are within the dedup
+-- window. The check takes no lock, because the sweeper's push decides again.
+--
+-- p_parts has for each message the number of its partition in the arrays after it, which are as for log_push_multi_v2, or 0
+-- if its id is not to be checked.
+CREATE OR REPLACE FUNCTION queen.log_push_delayed_v2(
     p_tenant       UUID,
     p_producer_sub TEXT,
     p_message_ids  UUID[],
@@ -17,9 +24,16 @@ CREATE OR REPLACE FUNCTION queen.log_push_delayed_v1(
     p_sealed       BOOLEAN[],
     p_headers      TEXT[],
     p_delays_ms    BIGINT[],
-    p_times        TIMESTAMPTZ[]
+    p_times        TIMESTAMPTZ[],
+    p_parts        INT[],
+    p_hashes       BYTEA[],
+    p_verified     BIGINT[],
+    p_known        UUID[],
+    p_windows      INT[],
+    p_suspect_ords INT[],
+    p_suspect_bases BIGINT[]
 )
-RETURNS VOID
+RETURNS TABLE (r_place INT, r_pid UUID, r_offset BIGINT, r_original UUID)
 LANGUAGE plpgsql
 SET enable_seqscan = off
 SET jit = off
@@ -28,6 +42,8 @@ DECLARE
     v_key_id TEXT := queen.current_key_id_v1();
     v_new    TEXT[];
     v_now    TIMESTAMPTZ;
+    v_pids   UUID[];
+    v_window INT[];
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
     -- Like any push it creates its queue, which can then be seen and deleted.
@@ -44,13 +60,45 @@ BEGIN
         PERFORM queen.reject_plaintext_v1();
     END IF;
     v_now := clock_timestamp();
-    -- A time that has passed becomes now, because sweepers may already scan from a later one.
-    INSERT INTO queen.log_staged_delayed (deliver_at, tenant_id, message_id, queue, "partition", txn, payload, headers, producer_sub, key_id)
-    SELECT CASE WHEN u.delay_ms > 0 THEN v_now + u.delay_ms * INTERVAL '1 millisecond' ELSE greatest(u.at, v_now) END,
-           p_tenant, u.message_id, u.queue, u."partition", NULLIF(u.txn, ''), u.payload, NULLIF(u.headers, '')::JSONB,
-           NULLIF(p_producer_sub, ''), CASE WHEN u.sealed THEN v_key_id END
-    FROM unnest(p_message_ids, p_queues, p_partitions, p_txns, p_payloads, p_sealed, p_headers, p_delays_ms, p_times) WITH ORDINALITY
-        AS u (message_id, queue, "partition", txn, payload, sealed, headers, delay_ms, at, place)
-    ORDER BY u.place;
+    SELECT COALESCE(array_agg(p.id ORDER BY n.part), '{}'), array_agg(q.dedup_window_seconds ORDER BY n.part) INTO v_pids, v_window
+    FROM (SELECT DISTINCT u.part, u.queue, u."partition" FROM unnest(p_parts, p_queues, p_partitions) AS u (part, queue, "partition") WHERE u.part > 0) AS n
+    LEFT JOIN LATERAL (SELECT k.id, k.dedup_window_seconds FROM queen.queues AS k WHERE k.tenant_id = p_tenant AND k.name = n.queue OFFSET 0) AS q ON TRUE
+    LEFT JOIN LATERAL queen.log_partition_named_v1(q.id, n."partition") AS p ON TRUE;
+
+    RETURN QUERY
+    WITH items AS MATERIALIZED (
+        -- A time that has passed becomes now, because sweepers may already scan from a later one.
+        SELECT u.*, CASE WHEN u.delay_ms > 0 THEN v_now + u.delay_ms * INTERVAL '1 millisecond' ELSE greatest(u.at, v_now) END AS due,
+               make_interval(secs => NULLIF(greatest(v_window[u.part], 0), 0)) AS dedup,
+               row_number() OVER (PARTITION BY u.part ORDER BY u.place) - 1 AS idx,
+               first_value(u.message_id) OVER (PARTITION BY u.part, u.txn ORDER BY u.place) AS first
+        FROM unnest(p_message_ids, p_queues, p_partitions, p_txns, p_payloads, p_sealed, p_headers, p_delays_ms, p_times, p_parts) WITH ORDINALITY
+            AS u (message_id, queue, "partition", txn, payload, sealed, headers, delay_ms, at, part, place)
+    ), checked AS MATERIALIZED (
+        SELECT i.*, s.off, CASE WHEN i.dedup IS NOT NULL AND s.off IS NULL THEN COALESCE((
+                   SELECT w.message_id FROM queen.log_staged_delayed AS w
+                   WHERE hashtextextended(w."partition" || w.txn, 0) = hashtextextended(i."partition" || i.txn, 0)
+                     AND w.txn = i.txn AND w."partition" = i."partition" AND w.queue = i.queue
+                     -- This form keeps the planner from reading all delayed messages of the queue.
+                     AND (w.tenant_id = p_tenant AND (w.created_at >= v_now - i.dedup OR w.deliver_at BETWEEN i.due - i.dedup AND i.due + i.dedup)) IS TRUE
+                   LIMIT 1), NULLIF(i.first, i.message_id)) END AS original
+        FROM items AS i
+        -- A full join is never a nested loop.
+        FULL JOIN (
+            SELECT d.r_ord AS part, e.i AS idx, e.off
+            FROM queen.log_push_duplicates_v1(
+                ARRAY(SELECT n FROM generate_subscripts(v_pids, 1) AS n WHERE v_pids[n] IS NOT NULL AND v_window[n] > 0), v_pids, p_hashes, p_verified,
+                ARRAY(SELECT CASE WHEN p_known[n] = v_pids[n] THEN v_pids[n] END FROM generate_subscripts(v_pids, 1) AS n),
+                p_windows, v_window, p_suspect_ords, p_suspect_bases, v_now) AS d
+            CROSS JOIN LATERAL jsonb_to_recordset(d.r_duplicates::JSONB -> 'dups') AS e (i BIGINT, off BIGINT)) AS s USING (part, idx)
+    ), staged AS (
+        INSERT INTO queen.log_staged_delayed (deliver_at, tenant_id, message_id, queue, "partition", txn, payload, headers, producer_sub, key_id)
+        SELECT c.due, p_tenant, c.message_id, c.queue, c."partition", NULLIF(c.txn, ''), c.payload, NULLIF(c.headers, '')::JSONB,
+               NULLIF(p_producer_sub, ''), CASE WHEN c.sealed THEN v_key_id END
+        FROM checked AS c WHERE c.off IS NULL AND c.original IS NULL
+        ORDER BY c.place
+    )
+    SELECT c.place::INT - 1, CASE WHEN c.off IS NOT NULL THEN v_pids[c.part] END, c.off, c.original
+    FROM checked AS c WHERE c.off IS NOT NULL OR c.original IS NOT NULL;
 END
 $$;

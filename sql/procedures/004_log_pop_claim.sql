@@ -107,7 +107,7 @@ BEGIN
         WHERE c.ctid = p_cursors[i];
     ELSE
         UPDATE queen.log_consumers AS c
-        SET worker_id = p_workers[LEAST(i, v_requests)], batch_end = p_last[i], lease_acquired_at = p_now,
+        SET worker_id = p_workers[LEAST(i, v_requests)], batch_end = p_last[i], delivered_end = GREATEST(c.delivered_end, p_last[i]), lease_acquired_at = p_now,
             lease_expires_at = p_now + make_interval(secs => CASE WHEN p_seconds[LEAST(i, v_requests)] > 0 THEN p_seconds[LEAST(i, v_requests)]
                                                                   WHEN p_queue_seconds[i] > 0 THEN p_queue_seconds[i] ELSE 60 END),
             attempt_offset = CASE WHEN p_conflated[i] THEN c.committed + 1 ELSE p_first[i] END, attempt_count = p_attempt[i],

@@ -116,6 +116,7 @@ BEGIN
             total_consumed = CASE WHEN p_auto_ack[s.n] THEN l.total_consumed + s.take ELSE l.total_consumed END,
             worker_id = CASE WHEN NOT p_auto_ack[s.n] THEN p_workers[s.n] END,
             batch_end = CASE WHEN NOT p_auto_ack[s.n] THEN l.committed + s.take END,
+            delivered_end = GREATEST(l.delivered_end, CASE WHEN NOT p_auto_ack[s.n] THEN l.committed + s.take END),
             lease_acquired_at = CASE WHEN NOT p_auto_ack[s.n] THEN v_now END,
             lease_expires_at = CASE WHEN NOT p_auto_ack[s.n] THEN v_now + make_interval(secs =>
                 CASE WHEN p_lease_seconds[s.n] > 0 THEN p_lease_seconds[s.n] WHEN s.lease_time > 0 THEN s.lease_time ELSE 60 END) END,

@@ -77,7 +77,7 @@ $$;
 
 -- Pops from any partitions of some queues. The candidates are a random sample, so that competing
 -- consumers spread out, of the partitions written since the watermark. Two minutes of slack cover
--- pushes that commit late. The sample is only a hint; log_claim_v2 decides.
+-- pushes that commit late. Queues with a higher priority come first. The sample is only a hint; log_claim_v2 decides.
 -- If a full sample yields nothing, a much larger one is tried, so that many delayed or empty
 -- partitions cannot hide a few that are due. Held partitions are never sampled, so dueUs of an empty
 -- result is lowered to the next end of a hold.
@@ -108,14 +108,15 @@ DECLARE
     v_verified   TIMESTAMPTZ;
     v_open       UUID[]; -- the queues in which the group is not paused as a whole
     v_pauses     BOOLEAN;
+    v_ranked     BOOLEAN; -- the priorities differ
     v_due_us     BIGINT;
     v_candidates UUID[];
     v_seeding    TIMESTAMPTZ[] := ARRAY(SELECT queen.log_seeding_from_v1(q.id, p_group) FROM unnest(p_queue_ids) AS q (id));
 BEGIN
-    SELECT array_agg(u.id), min(s.r_since), min(s.r_verified), bool_or(s.r_pauses)
-    INTO v_open, v_since, v_verified, v_pauses
+    SELECT array_agg(u.id), min(s.r_since), min(s.r_verified), bool_or(s.r_pauses), min(q.priority) < max(q.priority)
+    INTO v_open, v_since, v_verified, v_pauses, v_ranked
     FROM unnest(p_queue_ids) AS u (id)
-    CROSS JOIN LATERAL (SELECT x.has_pauses FROM queen.queues AS x WHERE x.id = u.id OFFSET 0) AS q
+    CROSS JOIN LATERAL (SELECT x.has_pauses, x.priority FROM queen.queues AS x WHERE x.id = u.id OFFSET 0) AS q
     CROSS JOIN LATERAL queen.log_search_scope_v1(u.id, q.has_pauses, p_group, v_now) AS s;
 
     LOOP
@@ -129,7 +130,7 @@ BEGIN
                       p.id, p.log_start, p.last_offset, p.last_write_at, v_seeding[array_position(p_queue_ids, p.queue_id)]))
               AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < v_now)
               AND (queen.log_held_until_v1(p.queue_id, v_pauses, p_group, p.name, c) > v_now) IS NOT TRUE
-            ORDER BY random()
+            ORDER BY CASE WHEN v_ranked THEN (SELECT q.priority FROM queen.queues AS q WHERE q.id = p.queue_id) END DESC, random()
             LIMIT v_sample);
         SELECT x.meta, x.blobs INTO meta, blobs FROM queen.log_pop_pack_v1(
             v_candidates, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max, p_sub_mode, p_sub_from, NULL, NULL, NULL) AS x;

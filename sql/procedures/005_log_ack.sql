@@ -6,6 +6,7 @@
 --   005_log_ack_failure       the retry delay, and where a partition waits or has stopped
 --   005_log_ack_find          finding the offsets of acknowledged transaction ids
 --   005_log_ack_hash          acks by transaction id: the decision to retry, halt or dead-letter
+--   005_log_ack_late          failures that arrive after another ack has passed their message
 --   005_log_ack_lease         finding, renewing, reading and returning leases
 --   005_log_ack_locks         limits on the wait for a cursor
 --   005_log_ack_owner         which tenant owns a partition
@@ -102,7 +103,7 @@ $$;
 
 -- Commits a leased batch up to an offset. If p_ok is false or the offset is NULL, it only releases the
 -- lease. The lease ends in either case, unless p_keep_lease leaves it on the rest of the batch, whose
--- messages then keep their retry counts.
+-- messages then keep their retry counts. p_implicit replaces the cursor's implicit_acks.
 --
 -- A valid ack is a single UPDATE, which waits for a locked row and checks the version it gets. Locking
 -- the row first would cost about half as much again in time and a third in WAL. Only a rejected ack
@@ -114,6 +115,7 @@ $$;
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER);
 DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER, BOOLEAN, BOOLEAN);
 CREATE OR REPLACE FUNCTION queen.log_ack_at_v1(
     p_partition_id UUID,
     p_group        TEXT,
@@ -122,7 +124,8 @@ CREATE OR REPLACE FUNCTION queen.log_ack_at_v1(
     p_ok           BOOLEAN DEFAULT TRUE,
     p_acked_count  INTEGER DEFAULT 0,
     p_whole        BOOLEAN DEFAULT FALSE,
-    p_keep_lease   BOOLEAN DEFAULT FALSE
+    p_keep_lease   BOOLEAN DEFAULT FALSE,
+    p_implicit     JSONB DEFAULT NULL
 )
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -150,7 +153,7 @@ BEGIN
                                      ELSE 0 END,
             attempt_offset = CASE WHEN v_upto >= l.batch_end THEN NULL ELSE l.attempt_offset END,
             attempt_count = CASE WHEN v_upto >= l.batch_end THEN 0 ELSE l.attempt_count END,
-            total_consumed = l.total_consumed + v_count + COALESCE(v_skipped, 0)
+            total_consumed = l.total_consumed + v_count + COALESCE(v_skipped, 0), implicit_acks = COALESCE(p_implicit, l.implicit_acks)
         WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group AND (l.conflated IS NOT TRUE OR v_read)
           AND (NOT EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id = queen.deleted_tenant_v1()) OR NOT queen.log_partition_deleted_v1(p_partition_id))
           AND queen.log_position_fault_v1(p_worker, v_upto, p_whole, l.worker_id, l.lease_expires_at, l.batch_end,

@@ -24,7 +24,8 @@ CREATE INDEX IF NOT EXISTS idx_log_dlq_error_key ON queen.log_dlq ((sealed_error
 -- if the cursor still is as the caller saw it, so a repeat, a seek or a second caller stores nothing:
 --   skip      p_off must be log_head_v1
 --   given up  the claim must have given up the message at p_off
--- With these, a NULL payload means that retention has deleted the message, and only the cursor moves.
+--   late      the message was completed implicitly under p_worker; the cursor and its lease stay as they are
+-- With these, a NULL payload means that retention has deleted the message, and no dead letter is stored.
 CREATE OR REPLACE FUNCTION queen.log_dlq_head_v3(
     p_partition_id UUID,
     p_group        TEXT,
@@ -46,6 +47,7 @@ AS $$
 DECLARE
     c       queen.log_consumers%ROWTYPE;
     v_store BOOLEAN := p_cause IS NULL OR p_payload IS NOT NULL;
+    v_first BIGINT;
     v_head  BIGINT;
     v_error TEXT;
     v_id    UUID;
@@ -71,6 +73,12 @@ BEGIN
             WHEN COALESCE(p_worker, '') = '' AND c.committed >= p_off
             THEN 'already committed: the cursor moved past this message before this ack'
             WHEN p_off >= queen.log_stopped_at_v1(c) THEN queen.log_stop_reason_v1(c) END);
+    ELSIF p_cause = 'late' THEN
+        -- A merged range of implicit_acks can cover a dead letter.
+        IF NOT p_off <@ queen.log_implicit_acks_v1(c, p_worker)
+           OR EXISTS (SELECT FROM queen.log_dlq AS d WHERE d.partition_id = p_partition_id AND d."offset" = p_off AND d.consumer_group = p_group) THEN
+            v_error := 'already committed: the cursor moved past this message before this ack';
+        END IF;
     ELSE
         SELECT CASE WHEN p_cause = 'skip' THEN queen.log_head_v1(c, p.log_start, p.last_offset)
                     WHEN p_cause = 'given up' AND c.given_up_offset > c.committed THEN c.given_up_offset END
@@ -90,6 +98,16 @@ BEGIN
             COALESCE((queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts) ->> p_off::TEXT)::INT, 0))
         RETURNING id INTO v_id;
     END IF;
+    IF p_cause = 'late' THEN
+        UPDATE queen.log_consumers AS l
+        SET implicit_acks = queen.log_implicit_acks_after_v1(c.implicit_acks, int8range(p_off, p_off + 1), '{}', NULL),
+            skipped = CASE WHEN EXISTS (SELECT FROM jsonb_array_elements(c.skipped) AS e WHERE p_off BETWEEN (e -> 0)::BIGINT AND (e -> 1)::BIGINT) THEN c.skipped ELSE (
+                SELECT jsonb_agg(e ORDER BY e -> 0)
+                FROM jsonb_array_elements(queen.log_skipped_after_v1(c.skipped, p_off - 1, p_off, 'dead_letter')) AS e) END
+        WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
+        RETURN jsonb_build_object('ok', TRUE, 'id', v_id);
+    END IF;
+    v_first := greatest(c.committed + 1, c.attempt_offset);
     UPDATE queen.log_consumers AS l
     SET committed = greatest(c.committed, p_off), worker_id = NULL, lease_expires_at = NULL, batch_end = NULL,
         attempt_offset = NULL, attempt_count = 0, batch_retry_count = 0, retry_counts = NULL,
@@ -97,6 +115,10 @@ BEGIN
         superseded = queen.log_supersede_v1(l.superseded, l.worker_id),
         limited_until = CASE WHEN p_cause IS NULL AND c.batch_end > p_off THEN queen.log_refund_worker_v1(c, p_off) ELSE c.limited_until END,
         gaps = queen.log_gaps_after_v1(c.gaps, c.committed, p_off),
+        -- The ack that asks for a dead letter has recorded these itself.
+        implicit_acks = CASE WHEN p_cause = 'skip' AND p_off > v_first AND c.conflated IS NOT TRUE
+            THEN queen.log_implicit_acks_after_v1(c.implicit_acks, int8range(v_first, NULL), int8multirange(int8range(v_first, p_off)), NULL)
+            ELSE c.implicit_acks END,
         skipped = queen.log_skipped_after_v1(c.skipped, greatest(c.committed, p_off - 1), greatest(c.committed, p_off),
             CASE p_cause WHEN 'skip' THEN 'skip' ELSE 'dead_letter' END),
         total_consumed = c.total_consumed + CASE WHEN c.conflated AND c.batch_end = p_off THEN greatest(p_off - c.committed, 1) ELSE 1 END

@@ -1,4 +1,4 @@
--- What follows a failure: the retry delay, and the message at which a partition waits or has stopped.
+-- What follows a failure: the message at which a partition waits or has stopped.
 -- log_ack_decide_v3 applies these rules.
 --
 -- Locks: none. An upgrade takes the locks described in 001_log_schema_holds.sql.
@@ -6,17 +6,6 @@
 
 -- The message that the partition waits for. It has no meaning without retry_at.
 ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS failed_offset BIGINT;
-
--- Returns the milliseconds that a partition waits after the failure of a message that has already
--- used p_retries retries, or NULL if the queue has no retry delay. The exponent is capped against
--- overflow; e^30 exceeds every possible ceiling.
-CREATE OR REPLACE FUNCTION queen.log_retry_delay_v1(q queen.queues, p_retries INTEGER)
-RETURNS INTEGER
-LANGUAGE sql VOLATILE
-AS $$
-    SELECT CASE WHEN q.retry_delay_active THEN least(q.retry_max_delay, greatest(q.retry_delay, 0) *
-        CASE WHEN q.retry_backoff > 1 THEN exp(least(p_retries * ln(q.retry_backoff), 30)) * (0.9 + 0.2 * random()) ELSE 1 END)::INT END
-$$;
 
 -- Returns the offset that no ack may reach, or NULL if there is none: that of a halted message, or of one
 -- that is given up and not yet a dead letter. Such a cursor has no lease, so positional acks need no check.
@@ -53,13 +42,12 @@ AS $$
         WHEN greatest(c.committed + 1, p_log_start) <= p_last_offset THEN greatest(c.committed + 1, p_log_start) END
 $$;
 
--- Returns the queue options that generation 5 does not know, except maxSizeActive.
+-- Returns the queue options that generation 5 does not know.
 CREATE OR REPLACE FUNCTION queen.queue_failure_options_v1(p_queue queen.queues)
 RETURNS JSONB
 LANGUAGE sql IMMUTABLE
 AS $$
     SELECT jsonb_build_object(
-        'retryDelayActive', p_queue.retry_delay_active,
         'retryBackoff', p_queue.retry_backoff,
         'retryMaxDelay', p_queue.retry_max_delay,
         'maxDeliveries', p_queue.max_deliveries,

@@ -16,9 +16,12 @@ $$;
 -- Applies an ack under the cursor's lock, using the offsets that log_ack_seek_v2 found. Completing an
 -- offset completes everything below it. The lowest item with a signal (dlq, unprocessable, failed or retry,
 -- in that precedence at one offset) stops the cursor below itself and decides what happens to the lease.
--- Without a leased batch, a signal only stops the cursor. So does the message that the partition waits
--- for, unless an item completes it: late acks for the rest of its batch must not cancel its retry.
--- An ack that names a halted message or a later one is rejected.
+-- The messages that it completes without an item are recorded, because their failure may still arrive.
+--
+-- Without a leased batch, the cursor passes only messages that an item completes, since any other may have failed.
+-- An ack is then rejected if it names a message that was never delivered, a halted one, or one behind that.
+-- Under a lease, an ack that names none may come from the worker before. It does not complete a failed message implicitly,
+-- until a lease has expired on that: a worker that acknowledges only the ends of its batches must get on.
 --
 -- p_delays (milliseconds), p_errors and their envelopes p_sealed are aligned with the items, or NULL. If the partition now waits
 -- or is halted, the result has "delayMs" or "halted", and the names of the queue and the partition.
@@ -61,6 +64,10 @@ DECLARE
     v_signal_off  BIGINT;
     v_head        BIGINT;
     v_awaited     BIGINT;
+    v_first       BIGINT; -- the first delivered message that is not acknowledged
+    v_failed      BIGINT; -- the first failed message that the ack may not pass
+    v_last        BIGINT;
+    v_implicit    INT8MULTIRANGE;
     v_queue       queen.queues;
     v_partition   TEXT;
     v_delay       INT;
@@ -103,11 +110,19 @@ BEGIN
     IF c.batch_end IS NULL THEN
         IF queen.log_stopped_at_v1(c) <= ANY (v_offs) THEN
             RETURN jsonb_build_object('ok', FALSE, 'error', queen.log_stop_reason_v1(c));
+        ELSIF greatest(c.committed, c.delivered_end) < ANY (v_offs) THEN
+            RETURN jsonb_build_object('ok', FALSE, 'error',
+                'no leased batch: this consumerGroup has not received the message; name the group that popped it, or seek to skip it');
         END IF;
         v_awaited := CASE WHEN c.retry_at IS NOT NULL AND c.failed_offset > c.committed THEN c.failed_offset END;
     END IF;
+    v_first := greatest(c.committed + 1, c.attempt_offset);
+    v_counts := queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts);
+    IF v_counts <> '{}' AND COALESCE(p_worker, '') = '' AND c.batch_end IS NOT NULL AND c.expiries IS NULL AND c.conflated IS NOT TRUE THEN
+        SELECT min(k::BIGINT) INTO v_failed FROM jsonb_object_keys(v_counts) AS k WHERE k::BIGINT >= v_first AND (k::BIGINT = ANY (v_offs)) IS NOT TRUE;
+    END IF;
 
-    IF v_n > 0 AND v_awaited IS NULL AND 0 <= ALL (v_offs)
+    IF v_n > 0 AND c.batch_end IS NOT NULL AND v_failed IS NULL AND 0 <= ALL (v_offs)
        AND (p_statuses IS NULL OR p_statuses <@ ARRAY['', 'completed', 'success', 'acked', 'ok']) THEN
         -- Fast path for the usual case: every item is completed and lies in the batch.
         v_new := v_offs[1];
@@ -129,9 +144,10 @@ BEGIN
         WHERE u.off >= 0 AND u.kind <> 'ok'
         ORDER BY u.off, array_position(ARRAY['dlq', 'unprocessable', 'failed', 'retry'], u.kind), u.ord
         LIMIT 1;
-        IF v_awaited IS NOT NULL THEN
-            SELECT least(v_signal_off, CASE WHEN count(*) = 0 THEN v_awaited END) INTO v_signal_off
-            FROM unnest(v_kinds, v_offs) AS u (kind, off) WHERE u.off = v_awaited AND u.kind = 'ok';
+        IF c.batch_end IS NULL THEN
+            SELECT least(v_signal_off, lower(int8multirange(int8range(v_first, NULL)) - COALESCE(range_agg(int8range(u.off, u.off + 1)), '{}')))
+            INTO v_signal_off
+            FROM unnest(v_kinds, v_offs) AS u (kind, off) WHERE u.off >= 0 AND u.kind = 'ok';
         END IF;
 
         SELECT COALESCE(max(i.off) FILTER (WHERE i.effect = 'applied'), c.committed),
@@ -149,13 +165,12 @@ BEGIN
                 WHEN u.off = -1 AND u.kind = 'ok' THEN 'noop'
                 WHEN u.off = -1 AND u.kind <> 'ok' THEN 'stale'
                 WHEN u.ord = v_head AND c.batch_end IS NOT NULL THEN 'head'
-                WHEN u.kind = 'ok' AND (v_signal_off IS NULL OR u.off < v_signal_off) THEN 'applied'
+                WHEN u.kind = 'ok' AND (u.off > least(v_signal_off - 1, v_failed)) IS NOT TRUE THEN 'applied'
                 ELSE 'unapplied' END AS effect
             FROM unnest(p_hashes, v_kinds, v_offs) WITH ORDINALITY AS u (h, kind, off, ord)
         ) AS i;
     END IF;
     v_delta := greatest(v_new - c.committed, 0);
-    v_counts := queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts);
 
     -- Decide what happens to the leased batch.
     IF c.batch_end IS NOT NULL THEN
@@ -186,6 +201,15 @@ BEGIN
     END IF;
     v_end := v_action NOT IN ('advance', 'dead_letter');
 
+    v_last := CASE WHEN v_action IN ('dead_letter', 'drop') THEN v_signal_off ELSE v_new END;
+    IF v_last > v_first AND c.batch_end IS NOT NULL AND c.conflated IS NOT TRUE THEN
+        SELECT int8multirange(int8range(v_first, v_last)) - range_agg(int8range(u.off, u.off + 1)) INTO v_implicit
+        FROM unnest(v_offs) AS u (off) WHERE u.off >= 0;
+        IF NOT isempty(v_implicit) THEN
+            c.implicit_acks := queen.log_implicit_acks_after_v1(c.implicit_acks, int8range(v_first, NULL), v_implicit, c.worker_id);
+        END IF;
+    END IF;
+
     IF v_action = 'count_retry' THEN
         v_counts := v_counts || jsonb_build_object(v_signal_off::TEXT, v_retries + 1);
     ELSIF v_action = 'drop' THEN
@@ -193,10 +217,7 @@ BEGIN
         v_new := v_signal_off;
     END IF;
     IF v_action IN ('count_retry', 'release') THEN
-        -- A queue that halts always records a wait, if only of 0 ms, so that late acks do not pass the message.
-        v_delay := COALESCE(
-            CASE WHEN v_signal = 'failed' THEN queen.log_failure_delay_v1(v_queue, p_group, v_retries, p_delays[v_head]) ELSE p_delays[v_head] END,
-            CASE WHEN v_queue.on_exhausted = 'halt' THEN 0 END);
+        v_delay := CASE WHEN v_signal = 'failed' THEN queen.log_failure_delay_v1(v_queue, p_group, v_retries, p_delays[v_head]) ELSE p_delays[v_head] END;
     END IF;
     IF v_queue.has_pauses AND v_end THEN
         -- A retry without a delay hands its own message back too, but every message with an error was begun.
@@ -223,7 +244,7 @@ BEGIN
             batch_retry_count = COALESCE(v_max_retries, 0), retry_counts = NULLIF(v_counts, '{}'),
             retry_at = v_now + v_delay * INTERVAL '1 millisecond',
             halted_offset = CASE WHEN v_action = 'halt' THEN v_signal_off END,
-            failed_offset = v_signal_off, failed_at = v_now, limited_until = c.limited_until,
+            failed_offset = v_signal_off, failed_at = v_now, limited_until = c.limited_until, implicit_acks = c.implicit_acks,
             (last_error, sealed_error) = (SELECT * FROM queen.log_failure_error_v1(p_partition_id, p_errors, p_sealed, v_head)),
             -- attempt_count belongs to the first message of the batch.
             failed_attempts = greatest(v_retries + 1, CASE WHEN c.conflated OR v_signal_off = c.attempt_offset THEN c.attempt_count END)
@@ -251,7 +272,7 @@ BEGIN
                 WHEN v_action = 'dead_letter' THEN greatest(c.lease_expires_at, clock_timestamp() + INTERVAL '10 seconds')
                 WHEN NOT v_end THEN c.lease_expires_at END,
             batch_retry_count = COALESCE(v_max_retries, 0),
-            retry_counts = NULLIF(v_counts, '{}'), limited_until = c.limited_until, gaps = c.gaps,
+            retry_counts = NULLIF(v_counts, '{}'), limited_until = c.limited_until, gaps = c.gaps, implicit_acks = c.implicit_acks,
             attempt_offset = CASE WHEN v_action <> 'complete' THEN c.attempt_offset END,
             attempt_count = CASE WHEN v_action <> 'complete' THEN c.attempt_count ELSE 0 END
         WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;

@@ -100,7 +100,8 @@ BEGIN
         RAISE EXCEPTION 'QTXN the ids of a leased batch were purged meanwhile; transaction rolled back'
             USING ERRCODE = 'serialization_failure';
     END IF;
-    IF (v_result ->> 'ok')::BOOLEAN IS NOT TRUE THEN
+    -- Without any lease, the repeat of a transaction is rejected for naming a message that was not delivered. Its digest tells more.
+    IF (v_result ->> 'ok')::BOOLEAN IS NOT TRUE AND (v_seen AND NOT v_leased AND COALESCE(v_worker, '') = '') IS NOT TRUE THEN
         RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back',
             concat_ws('; ', COALESCE(v_result ->> 'error', 'partition not found'), v_result ->> 'detail')
             USING ERRCODE = 'QT001';
@@ -242,6 +243,9 @@ $$;
 -- computed; without those two it is ignored. The value -2 needs neither. "suspects" lists the base
 -- offsets of sidecar rows that the watermark does not cover.
 --
+-- With "requireConditions", a key write that can be refused is required unless it says otherwise, if the request has
+-- anything besides key operations. That would otherwise commit although the condition has failed.
+--
 -- If acks that carry "old" need more ids from the segments (see log_ack_locate_v1), nothing is applied
 -- and the result is "purged", with a range or null for each ack.
 CREATE OR REPLACE FUNCTION queen.log_transaction_wire_v1(p JSONB)
@@ -299,7 +303,13 @@ BEGIN
 
     -- Keys and timers come before every lock on the log, and use the same timestamp.
     IF jsonb_array_length(NULLIF(p -> 'kv', 'null')) > 0 THEN
-        v_extras := jsonb_build_object('kv', queen.log_transaction_keys_v1(p -> 'kv', v_tenant, v_acks));
+        v_result := p -> 'kv';
+        IF p ? 'requireConditions' AND (v_pushes <> '[]' OR v_acks <> '[]' OR p ? 'timers') THEN
+            SELECT jsonb_agg(CASE WHEN jsonb_typeof(u.op) = 'object' AND (u.op ->> 'op' IN ('putIfAbsent', 'incr') OR u.op -> 'expect' <> 'null')
+                                  THEN '{"required": true}' || u.op ELSE u.op END ORDER BY u.ord)
+            INTO v_result FROM jsonb_array_elements(v_result) WITH ORDINALITY AS u (op, ord);
+        END IF;
+        v_extras := jsonb_build_object('kv', queen.log_transaction_keys_v1(v_result, v_tenant, v_acks));
     END IF;
     IF jsonb_array_length(NULLIF(p -> 'timers', 'null')) > 0 THEN
         -- A cancel must not come too late while the rest of the transaction commits.
@@ -379,9 +389,7 @@ BEGIN
         CROSS JOIN LATERAL (SELECT COALESCE(a.ack ->> 'group', '__QUEUE_MODE__') AS name) AS g
         ORDER BY (a.ack ->> 'partitionId')::UUID, g.name COLLATE "C", a.ord
     LOOP
-        -- Without a leased batch, an ack may name a message pushed above, so the search is repeated.
-        v_result := queen.log_transaction_ack_v1(r.pid, r.grp, r.ack,
-            CASE WHEN v_found[r.ord] ->> 'batchEnd' IS NULL AND r.pid = ANY (v_pids) THEN '{}' ELSE v_found[r.ord] END);
+        v_result := queen.log_transaction_ack_v1(r.pid, r.grp, r.ack, v_found[r.ord]);
         IF v_result ? 'effects' THEN
             PERFORM queen.log_transaction_require_applied_v1(r.ack, v_found[r.ord], v_result,
                 (r.pid::TEXT || r.grp = v_cursor) IS TRUE, v_pushes = '[]' AND v_extras = '{}');

@@ -51,7 +51,8 @@ AS $$
                        THEN now() - make_interval(secs => q.retention_seconds) END AS all_cutoff,
                    CASE WHEN q.retention_enabled AND q.completed_retention_seconds > 0
                        THEN now() - make_interval(secs => q.completed_retention_seconds)
-                       WHEN q.has_sqs THEN queen.sqs_own_cutoff_v1(q.id) END AS completed_cutoff,
+                       WHEN q.has_sqs THEN (SELECT queen.sqs_own_cutoff_v1(q.id) FROM queen.sqs_queues AS s WHERE s.queue_id = q.id AND NOT s.adopted)
+                   END AS completed_cutoff,
                    now() - make_interval(secs => greatest(q.dedup_window_seconds, q.completed_retention_seconds, 900)) AS txns_cutoff,
                    CASE WHEN q.max_wait_time_seconds > 0
                        THEN now() - make_interval(secs => q.max_wait_time_seconds) END AS max_wait_cutoff

@@ -194,11 +194,13 @@ $$;
 -- "hashB64" has the hash of a transaction id in 16 bytes. An offset in 8 bytes may follow, and then the digests of
 -- log_digest_seen_v1. A hash or an offset whose bits are all set is absent.
 --
--- Without p_release, the cursor moves to the message of the batch that the hash and the offset name, because a
+-- With p_release, the cursor moves to the last message that the ack names, or else to the end of the batch. An id that
+-- the batch does not have is rejected, unless "count" covers the batch or retention may have deleted the message.
+-- Without, it moves to the message of the batch that the hash and the offset name, because a
 -- runner may count its own records instead of messages. If several have that id, "count" selects one of them, or
 -- else the first is taken, which skips nothing. If none has it, the cursor moves by "count" messages, at most to the
 -- end of the batch. They are counted from the first one delivered, not in the segments: retention may have removed
--- some since.
+-- some since. If the cursor passes more messages than "count", those before the last are implicit_acks.
 --
 -- Such an ack keeps its lease, so a client that repeats the request would apply the cycle twice. An
 -- ack is therefore rejected if it names an acknowledged message of the batch, with or without p_release,
@@ -223,15 +225,17 @@ DECLARE
     v_last     BIGINT;
     v_named    BIGINT[] := '{}';
     v_repeated BOOLEAN;
+    v_implicit JSONB;
     v_result   JSONB;
 BEGIN
     IF COALESCE(p_worker, '') = '' THEN
         PERFORM queen.streams_reject_v1('ack_rejected', 'invalid or expired lease');
     END IF;
     IF v_ok THEN
-        -- An ack that ends the lease usually finds its batch untouched, and then needs no search.
+        -- An ack that ends the lease usually is for its whole batch, and then needs no search.
         SELECT * INTO c FROM queen.log_consumers AS l
-        WHERE l.partition_id = p_pid AND l.consumer_group = p_group AND (v_keep OR (l.committed < l.attempt_offset) IS NOT TRUE)
+        WHERE l.partition_id = p_pid AND l.consumer_group = p_group
+          AND (v_keep OR (l.committed < l.attempt_offset) IS NOT TRUE OR l.committed + v_count <> l.batch_end OR v_offset <> l.batch_end)
         FOR UPDATE;
         v_from := greatest(c.committed, CASE WHEN c.conflated THEN c.batch_end ELSE c.attempt_offset END - 1);
         -- attempt_offset is NULL once the whole batch is acknowledged.
@@ -248,7 +252,14 @@ BEGIN
             END IF;
             v_named := ARRAY[v_offset];
         END IF;
-        v_repeated := v_named <> '{}' AND v_from >= ALL (v_named);
+        IF p_release AND c.worker_id = p_worker AND v_hash IS NOT NULL AND v_named = '{}' AND v_from + v_count < v_last
+           AND v_first >= (SELECT p.log_start FROM queen.log_partitions AS p WHERE p.id = p_pid) THEN
+            PERFORM queen.streams_reject_v1('ack_rejected', 'unknown message: the leased batch has none with this transactionId');
+        END IF;
+        v_repeated := v_named <> '{}' AND v_from >= ALL (v_named) AND NOT p_ack ? 'mayRepeat';
+        IF p_release AND v_named <> '{}' AND v_last > ALL (v_named) THEN
+            SELECT max(n), max(n) - v_from INTO v_upto, v_count FROM unnest(v_named) AS n;
+        END IF;
     END IF;
     IF v_keep THEN
         v_upto := COALESCE(least(v_from + v_count, c.batch_end), -1);
@@ -270,11 +281,17 @@ BEGIN
         PERFORM queen.streams_reject_v1('ack_rejected', 'already committed: an earlier cycle acknowledged this message');
     END IF;
 
-    v_result := queen.log_ack_at_v1(p_pid, p_group, p_worker, v_upto, v_ok, v_count, FALSE, v_keep);
+    IF c.worker_id = p_worker AND least(v_upto, v_last) - v_from > greatest((p_ack ->> 'count')::INT, 1) THEN
+        v_implicit := queen.log_implicit_acks_after_v1(
+            c.implicit_acks, int8range(v_from + 1, NULL), int8multirange(int8range(v_from + 1, least(v_upto, v_last))), p_worker);
+    END IF;
+
+    v_result := queen.log_ack_at_v1(p_pid, p_group, p_worker, v_upto, v_ok, v_count, FALSE, v_keep, v_implicit);
     IF v_result ? 'error' THEN
         PERFORM queen.streams_reject_v1('ack_rejected', replace(v_result ->> 'error', 'consumer not found', 'invalid or expired lease'));
     END IF;
-    RETURN jsonb_build_object('success', TRUE, 'count', v_result -> 'acked', 'lease_released', NOT v_keep, 'dlq', FALSE);
+    RETURN jsonb_build_object('success', TRUE, 'count', v_result -> 'acked', 'lease_released', NOT v_keep, 'dlq', FALSE)
+        || CASE WHEN p_release AND v_upto < v_last THEN '{"partial": true}' ELSE '{}' END::JSONB;
 END
 $$;
 
@@ -292,7 +309,7 @@ BEGIN
     END IF;
     -- A cycle that only ends its lease has nothing to commit twice, so it may name an acknowledged message.
     IF v_release AND p_element #> '{state_ops,0}' IS NULL AND p_element #> '{sink_segments,0}' IS NULL THEN
-        v_ack := v_ack - 'hashB64';
+        v_ack := v_ack || '{"mayRepeat": true}';
     END IF;
     PERFORM queen.log_limit_cursor_wait_v1();
     RETURN queen.streams_ack_v1(p_pid, COALESCE(NULLIF(p_element ->> 'consumer_group', ''), '__QUEUE_MODE__'), p_element ->> 'worker',

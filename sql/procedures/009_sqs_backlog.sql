@@ -30,8 +30,8 @@ BEGIN
 END
 $$;
 
--- Counts the backlog of a partition. With p_groups and p_starts, as from log_queue_starts_v1, it includes what the other
--- named groups have not completed. r_since is the start of the lag, or NULL.
+-- Counts the backlog of a partition. With p_groups and p_starts, as from log_queue_starts_v2, it includes what the other
+-- groups have not completed. r_since is the start of the lag, or NULL.
 --
 -- Everything behind the first c_visible_rows visible rows counts as visible, so that a large backlog cannot make the
 -- statistics of all queues time out. Receives take the oldest messages, so they have rarely got further.
@@ -60,7 +60,7 @@ BEGIN
     ) AS v;
     IF p_groups IS NOT NULL THEN
         SELECT min(c.committed) INTO v_done FROM queen.log_consumers AS c
-        WHERE c.partition_id = p_pid AND c.consumer_group NOT IN ('__sqs__', '__QUEUE_MODE__');
+        WHERE c.partition_id = p_pid AND c.consumer_group <> '__sqs__' AND (c.consumer_group <> '__QUEUE_MODE__' OR c.consumer_group = ANY (p_groups));
     END IF;
     IF cardinality(p_groups) > 1 THEN
         SELECT least(v_done, min(n.r_next) - 1) INTO v_done

@@ -31,7 +31,7 @@ $$;
 
 -- Returns the backlog of a group in a partition, given its next offset and the lag of its cursor. If p_group is NULL,
 -- it returns that of all groups together. p_next and p_lag are then those of the slowest cursor, and p_groups and
--- p_starts come from log_queue_starts_v1.
+-- p_starts come from log_queue_starts_v2.
 --
 --   r_in_flight  the messages that SQS consumers have received, or NULL if the cursors give the backlog
 --   r_since      the start of the lag, or NULL. A caller that knows when the next message was written passes p_since.

@@ -100,7 +100,7 @@ AS $$
     ON CONFLICT (partition_id, consumer_group) DO UPDATE
     SET committed = CASE WHEN p_to_end THEN greatest(c.committed, excluded.committed) ELSE excluded.committed END,
         skipped = queen.log_skipped_after_v1(c.skipped, c.committed, greatest(CASE WHEN p_to_end THEN c.committed END, excluded.committed), 'seek'),
-        batch_end = NULL, worker_id = NULL, lease_expires_at = NULL, lease_acquired_at = NULL,
+        batch_end = NULL, worker_id = NULL, lease_expires_at = NULL, lease_acquired_at = NULL, delivered_end = NULL, implicit_acks = NULL,
         batch_retry_count = 0, attempt_offset = NULL, attempt_count = 0, superseded = queen.log_supersede_v1(c.superseded, c.worker_id);
     SELECT queen.sqs_follow_seek_v1(p_pids) WHERE p_group = '__sqs__';
     SELECT queen.log_release_holds_v1(p_pids, p_group);

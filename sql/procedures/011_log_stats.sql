@@ -13,7 +13,7 @@ AS $$
 $$;
 
 -- Returns, for each partition that has cursors, the slowest one of a named group, the slowest of all,
--- the number of named groups and a checksum of their names, and the number of messages under live
+-- the number of all and a checksum of their names, and the number of messages under live
 -- leases (NULL without any lease).
 --
 -- The function is inlined like a view, so the caller's condition on the partition limits what is
@@ -24,8 +24,7 @@ RETURNS TABLE (r_pid UUID, r_named BIGINT, r_any BIGINT, r_count BIGINT, r_check
 LANGUAGE sql STABLE
 AS $$
     SELECT k.partition_id, min(k.committed) FILTER (WHERE k.consumer_group <> '__QUEUE_MODE__'), min(k.committed),
-           count(*) FILTER (WHERE k.consumer_group <> '__QUEUE_MODE__'),
-           bit_xor(hashtextextended(k.consumer_group, 0)) FILTER (WHERE k.consumer_group <> '__QUEUE_MODE__'),
+           count(*), bit_xor(hashtextextended(k.consumer_group, 0)),
            sum(greatest(k.batch_end - k.committed, 0)) FILTER (WHERE k.lease_expires_at > now())
     FROM queen.log_consumers AS k
     GROUP BY k.partition_id
@@ -45,9 +44,8 @@ AS $$
 $$;
 
 -- Returns the last offset that the slowest group has completed in a partition, or NULL if no group has a
--- position there. Named groups take precedence, so that one stray pop without a group does not keep
--- messages pending for ever. The parameters are those of log_start_offset_v1, then the results of
--- log_named_subscribers_v1 and of log_cursor_sums_v1.
+-- position there. Beside named groups, the queue mode counts only if it is among p_groups. The parameters are
+-- those of log_start_offset_v1, then the results of log_queue_starts_v2 and of log_cursor_sums_v1.
 --
 -- Of the subscribers without a cursor, the one with the earliest start is the slowest. The usual cases
 -- need no subquery: the checksums show that there is none, or the partition is newer than every
@@ -58,8 +56,9 @@ CREATE OR REPLACE FUNCTION queen.log_slowest_v1(
 RETURNS TABLE (r_slowest BIGINT)
 LANGUAGE sql STABLE
 AS $$
-    SELECT COALESCE(least(p_named, CASE
+    SELECT COALESCE(least(CASE WHEN '__QUEUE_MODE__' = ANY (p_groups) THEN p_any ELSE p_named END, CASE
         WHEN p_groups IS NULL OR p_checksum = p_cursors_checksum OR p_named < p_log_start THEN NULL
+        WHEN p_checksum = p_cursors_checksum # hashtextextended('__QUEUE_MODE__', 0) AND '__QUEUE_MODE__' <> ALL (p_groups) THEN NULL
         WHEN COALESCE(p_count, 0) < cardinality(p_groups) AND (p_starts[1] <= p_oldest OR p_last < p_log_start) THEN p_log_start - 1
         ELSE (
             SELECT n.r_next - 1
@@ -68,7 +67,7 @@ AS $$
                 WHERE NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = u.name OFFSET 0)
             ) AS e
             CROSS JOIN LATERAL queen.log_start_offset_v1(p_pid, p_log_start, p_last, p_oldest, p_written, e.at) AS n
-            WHERE e.at IS NOT NULL) END), p_any)
+            WHERE e.at < 'infinity') END), p_any)
 $$;
 
 -- Reads the cursors of one partition, and returns log_slowest_v1 and the number of leased messages.
@@ -100,6 +99,30 @@ BEGIN
 END
 $$;
 
+-- log_queue_starts_v1 with the queue mode, if that counts. Every reported number uses this form. maxSize does not,
+-- because one stray pop, which starts at the oldest message, would then stop the producers.
+CREATE OR REPLACE FUNCTION queen.log_queue_starts_v2(p_queue_id UUID, OUT r_groups TEXT[], OUT r_starts TIMESTAMPTZ[], OUT r_checksum BIGINT)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    SELECT array_agg(u.name ORDER BY u.at DESC, u.name), array_agg(u.at ORDER BY u.at DESC, u.name), bit_xor(hashtextextended(u.name, 0))
+    INTO r_groups, r_starts, r_checksum
+    FROM (
+        SELECT s.r_group, min(s.r_at)
+        FROM (
+            SELECT * FROM queen.log_queue_subscribers_v1(p_queue_id)
+            UNION ALL
+            SELECT '__QUEUE_MODE__', 'infinity' -- pops of single partitions do not subscribe, so only their cursors count
+        ) AS s
+        GROUP BY s.r_group
+    ) AS u (name, at)
+    WHERE u.name <> '__QUEUE_MODE__' OR queen.log_queue_mode_counts_v1(p_queue_id);
+END
+$$;
+
 -- Computes the number of completed messages of a partition or a queue.
 CREATE OR REPLACE FUNCTION queen.log_completed_v1(p_total BIGINT, p_pending BIGINT, p_dead_letter BIGINT)
 RETURNS BIGINT
@@ -126,7 +149,7 @@ AS $$
     SELECT p.id, p.name, p.created_at, w.r_wanted, w.r_total, b.r_pending,
            least(COALESCE(c.r_leased::BIGINT, 0) + COALESCE(b.r_in_flight, 0), b.r_pending),
            queen.log_completed_v1(w.r_total, b.r_pending, d.n), d.n
-    FROM queen.log_queue_starts_v1(p_queue_id) AS s
+    FROM queen.log_queue_starts_v2(p_queue_id) AS s
     CROSS JOIN queen.log_partitions AS p
     CROSS JOIN LATERAL queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, s.r_groups, s.r_starts, s.r_checksum) AS c
     CROSS JOIN LATERAL (SELECT count(*) AS n FROM queen.log_dlq AS x WHERE x.partition_id = p.id) AS d

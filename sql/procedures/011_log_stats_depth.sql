@@ -42,7 +42,7 @@ BEGIN
     v_paused := EXISTS (SELECT FROM queen.log_group_pause_v1(v_queue, p_group));
     v_conflation := queen.log_conflates_v1(p_tenant, v_queue, p_group) IS TRUE;
     v_start := COALESCE((SELECT r.r_at FROM queen.log_subscription_record_v1(v_queue, p_group) AS r), '-infinity');
-    SELECT * INTO v_named FROM queen.log_queue_starts_v1(v_queue);
+    SELECT * INTO v_named FROM queen.log_queue_starts_v2(v_queue);
     WITH parts AS MATERIALIZED (
         SELECT p.name, t.pending, n.processing, h.held,
                CASE WHEN h.held THEN 0 ELSE greatest(t.pending - n.processing - COALESCE(b.r_delayed, 0), 0) END AS ready

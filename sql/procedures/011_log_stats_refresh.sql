@@ -33,7 +33,7 @@ AS $$
         WHERE x.id BETWEEN p_first AND p_last AND x.queue_id IN (SELECT unnest(p_queues))
         GROUP BY x.queue_id
     ) AS q
-    CROSS JOIN LATERAL queen.log_queue_starts_v1(q.id) AS s
+    CROSS JOIN LATERAL queen.log_queue_starts_v2(q.id) AS s
     CROSS JOIN LATERAL unnest(q.parts) AS p
     CROSS JOIN LATERAL queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, s.r_groups, s.r_starts, s.r_checksum) AS c
     CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, NULL, c.r_slowest) AS f
@@ -109,10 +109,14 @@ BEGIN
             FROM (
                 SELECT x.id, x.queue_id, x.log_start, x.last_offset, x.replay_end, x.oldest_live_at, w.r_slowest, c.r_leased
                 FROM queen.log_partitions AS x
-                LEFT JOIN queen.log_named_subscribers_v1() AS g ON g.r_queue_id = x.queue_id
+                LEFT JOIN (
+                    -- A function in the select list needs no nested loop, and OFFSET 0 calls it once for each queue.
+                    SELECT y.queue_id, queen.log_queue_starts_v2(y.queue_id) AS starts
+                    FROM queen.log_partitions AS y WHERE y.id >= p_first AND y.id <= v_last GROUP BY y.queue_id OFFSET 0
+                ) AS g ON g.queue_id = x.queue_id
                 LEFT JOIN (SELECT k.* FROM queen.log_cursor_sums_v1() AS k WHERE k.r_pid >= p_first AND k.r_pid <= v_last) AS c ON c.r_pid = x.id
                 CROSS JOIN LATERAL queen.log_slowest_v1(x.id, x.log_start, x.last_offset, x.oldest_live_at, x.last_write_at,
-                    g.r_groups, g.r_starts, g.r_checksum, c.r_named, c.r_any, c.r_count, c.r_checksum) AS w
+                    (g.starts).r_groups, (g.starts).r_starts, (g.starts).r_checksum, c.r_named, c.r_any, c.r_count, c.r_checksum) AS w
                 WHERE x.id >= p_first AND x.id <= v_last AND (v_sqs IS NULL OR x.queue_id <> ALL (v_sqs))
                 OFFSET 0
             ) AS p

@@ -5,7 +5,11 @@
 --
 -- Locks: configuring locks one queue row FOR NO KEY UPDATE, which does not block pushes
 -- or pops. The unique index on (tenant_id, name) serialises concurrent creation.
--- Re-applying is safe: CREATE OR REPLACE only.
+-- An upgrade from before generation 9 takes ACCESS EXCLUSIVE on queues once.
+-- Re-applying is safe: the functions are replaced, and the conversion runs only while retry_delay has its former default.
+--
+-- The file is one transaction, because its functions give the converted values their meaning.
+BEGIN;
 
 -- Lists every queue option: its name in the API, its column in queen.queues, its type, the
 -- built-in default that configure writes, and the range to which an integer is clamped. A queue that a
@@ -20,16 +24,13 @@ AS $$
         ('task',                      'task',                        'text',    '""',    NULL, NULL),
         ('priority',                  'priority',                    'integer', '0',     NULL, NULL),
         ('leaseTime',                 'lease_time',                  'integer', '300',   NULL, NULL),
-        ('retryLimit',                'retry_limit',                 'integer', '3',     NULL, NULL),
-        ('retryDelay',                'retry_delay',                 'integer', '1000',  NULL, NULL),
-        ('retryDelayActive',          'retry_delay_active',          'boolean', 'false', NULL, NULL),
-        ('retryBackoff',              'retry_backoff',               'factor',  '1',     NULL, NULL),
+        ('retryLimit',                'retry_limit',                 'integer', '10',    NULL, NULL),
+        ('retryDelay',                'retry_delay',                 'integer', '2000',  NULL, NULL),
+        ('retryBackoff',              'retry_backoff',               'factor',  '2',     NULL, NULL),
         ('retryMaxDelay',             'retry_max_delay',             'integer', '300000', 0, NULL),
         ('maxDeliveries',             'max_deliveries',              'integer', '0',     0, NULL),
         ('onExhausted',               'on_exhausted',                'dlq|halt', '"dlq"', NULL, NULL),
         ('maxSize',                   'max_queue_size',              'integer', '0',     NULL, NULL),
-        ('maxSizeActive',             'max_size_active',             'boolean', 'true',  NULL, NULL),
-        ('ttl',                       'ttl',                         'integer', '3600',  NULL, NULL),
         ('deadLetterQueue',           'dead_letter_queue',           'boolean', 'true',  NULL, NULL),
         ('dlqAfterMaxRetries',        'dlq_after_max_retries',       'boolean', 'true',  NULL, NULL),
         ('delayedProcessing',         'delayed_processing',          'integer', '0',     NULL, NULL),
@@ -48,8 +49,7 @@ AS $$
 $$;
 
 -- Returns the options of a queue row under their API names. A NULL text option becomes "".
--- maxSizeActive appears only beside an inactive maxSize. Otherwise a client that reads the options,
--- sets a maxSize and writes them back would send false with it.
+-- The clients of generation 8 honour a queue's delay only beside retryDelayActive, which is derived for them.
 CREATE OR REPLACE FUNCTION queen.queue_options_v1(p_queue queen.queues)
 RETURNS JSONB
 LANGUAGE plpgsql IMMUTABLE
@@ -61,8 +61,8 @@ BEGIN
         SELECT jsonb_object_agg(o.r_key, CASE
             WHEN o.r_type = 'text' THEN to_jsonb(COALESCE(v_row ->> o.r_column, ''))
             ELSE v_row -> o.r_column END)
-        FROM queen.queue_option_table_v1() AS o
-        WHERE o.r_key <> 'maxSizeActive' OR (p_queue.max_queue_size > 0 AND NOT p_queue.max_size_active));
+        FROM queen.queue_option_table_v1() AS o)
+        || CASE WHEN p_queue.retry_delay > 0 THEN '{"retryDelayActive": true}' ELSE '{}' END::JSONB;
 END
 $$;
 
@@ -133,15 +133,23 @@ AS $$
     WHERE p_options -> 'encryptionEnabled' = 'true' AND queen.current_key_id_v1() IS NULL AND NOT queen.queue_encrypts_v1(p_tenant, p_queue)
 $$;
 
--- Adds the flags that valid options imply: naming a retryDelay other than 1000, or a maxSize, activates it unless its
--- flag is given. If the option is null, so is its flag.
-CREATE OR REPLACE FUNCTION queen.queue_options_with_flags_v1(p_options JSONB)
+-- Removes the flags of generation 8 from options. One that is false sets its option to 0.
+CREATE OR REPLACE FUNCTION queen.queue_options_without_flags_v1(p_options JSONB)
 RETURNS JSONB
-LANGUAGE sql STABLE
+LANGUAGE sql IMMUTABLE
 AS $$
-    SELECT p_options || COALESCE(jsonb_object_agg(f.flag, CASE WHEN p_options -> f.key <> 'null' THEN TRUE END), '{}')
-    FROM (VALUES ('retryDelay', 'retryDelayActive', '1000'::JSONB), ('maxSize', 'maxSizeActive', NULL)) AS f (key, flag, inactive)
-    WHERE p_options ->> f.flag IS NULL AND p_options ? f.key AND p_options -> f.key IS DISTINCT FROM f.inactive
+    SELECT (p_options - 'retryDelayActive' - 'maxSizeActive') || jsonb_strip_nulls(jsonb_build_object(
+        'retryDelay', CASE WHEN p_options -> 'retryDelayActive' = 'false' THEN 0 END,
+        'maxSize', CASE WHEN p_options -> 'maxSizeActive' = 'false' THEN 0 END))
+$$;
+
+-- Returns the defaults to store when p_given replaces p_stored. Only false ends encryptionEnabled, and not an omission or null.
+CREATE OR REPLACE FUNCTION queen.queue_defaults_replaced_v1(p_stored JSONB, p_given JSONB)
+RETURNS JSONB
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT CASE WHEN p_stored -> 'encryptionEnabled' = 'true' THEN '{"encryptionEnabled": true}'::JSONB ELSE '{}' END
+        || jsonb_strip_nulls(queen.queue_options_without_flags_v1(p_given) - 'ttl')
 $$;
 
 -- Returns every option with the value that it gets under some defaults if a request omits it.
@@ -149,7 +157,7 @@ CREATE OR REPLACE FUNCTION queen.queue_options_in_effect_v1(p_defaults JSONB)
 RETURNS JSONB
 LANGUAGE sql STABLE
 AS $$
-    SELECT jsonb_object_agg(o.r_key, o.r_default) || queen.queue_options_with_flags_v1(p_defaults) FROM queen.queue_option_table_v1() AS o
+    SELECT jsonb_object_agg(o.r_key, o.r_default) || p_defaults FROM queen.queue_option_table_v1() AS o
 $$;
 
 -- Converts valid options to the values of their columns. It leaves out those that are null.
@@ -164,54 +172,49 @@ AS $$
     WHERE p_options ->> o.r_key IS NOT NULL
 $$;
 
--- Returns the options for halting, limits and retention that a replacement by p_given
--- switches off by omitting them, with their values in p_queue, or NULL if there are none. The default
--- of each is off. An option does not count if its flag was off, or if the request switches the flag off.
-CREATE OR REPLACE FUNCTION queen.queue_switched_off_v1(p_queue queen.queues, p_given JSONB)
-RETURNS JSONB
-LANGUAGE sql IMMUTABLE
+-- Returns the milliseconds that a partition waits after the failure of a message that has already
+-- used p_retries retries, or NULL if the queue has no retry delay. The exponent is capped against
+-- overflow; e^30 exceeds every possible ceiling.
+CREATE OR REPLACE FUNCTION queen.log_retry_delay_v1(q queen.queues, p_retries INTEGER)
+RETURNS INTEGER
+LANGUAGE sql VOLATILE
 AS $$
-    SELECT jsonb_object_agg(o.key, queen.queue_options_v1(p_queue) -> o.key)
-    FROM (VALUES
-        ('onExhausted',               NULL,               p_queue.on_exhausted = 'halt'),
-        ('maxDeliveries',             NULL,               p_queue.max_deliveries > 0),
-        ('maxSize',                   'maxSizeActive',    p_queue.max_size_active AND p_queue.max_queue_size > 0),
-        ('maxWaitTimeSeconds',        NULL,               p_queue.max_wait_time_seconds > 0),
-        ('retentionEnabled',          NULL,               p_queue.retention_enabled),
-        ('retentionSeconds',          'retentionEnabled', p_queue.retention_enabled AND p_queue.retention_seconds > 0),
-        ('completedRetentionSeconds', 'retentionEnabled', p_queue.retention_enabled AND p_queue.completed_retention_seconds > 0)
-    ) AS o (key, flag, was_on)
-    WHERE o.was_on AND NOT p_given ? o.key AND p_given -> o.flag IS DISTINCT FROM 'false'
+    SELECT CASE WHEN q.retry_delay > 0 THEN least(q.retry_max_delay, q.retry_delay *
+        CASE WHEN q.retry_backoff > 1 THEN exp(least(p_retries * ln(q.retry_backoff), 30)) * (0.9 + 0.2 * random()) ELSE 1 END)::INT END
 $$;
 
--- Returns the options that now delete messages sooner than before because of a tenant's defaults, with their values,
--- or NULL. p_chosen names the options that the request gives or keeps.
-CREATE OR REPLACE FUNCTION queen.queue_switched_on_v1(p_before queen.queues, p_after queen.queues, p_chosen TEXT[])
-RETURNS JSONB
+-- Returns the options that a replacement keeps in a queue if it omits them, so that an omission ends no protection and
+-- starts or shortens no retention. p_defaults has every option. queenctl has a copy of these rules for its dry runs.
+CREATE OR REPLACE FUNCTION queen.queue_kept_options_v1(q queen.queues, p_defaults JSONB)
+RETURNS TEXT[]
 LANGUAGE sql IMMUTABLE
 AS $$
-    SELECT jsonb_object_agg(o.key, o.age)
-    FROM (VALUES
-        ('maxWaitTimeSeconds', TRUE, TRUE, TRUE, p_before.max_wait_time_seconds, p_after.max_wait_time_seconds),
-        ('retentionSeconds', 'retentionEnabled' = ANY (p_chosen), p_before.retention_enabled, p_after.retention_enabled,
-            p_before.retention_seconds, p_after.retention_seconds),
-        ('completedRetentionSeconds', 'retentionEnabled' = ANY (p_chosen), p_before.retention_enabled, p_after.retention_enabled,
-            p_before.completed_retention_seconds, p_after.completed_retention_seconds)
-    ) AS o (key, flag_chosen, was_enabled, enabled, old_age, age)
-    WHERE o.enabled AND o.age > 0 AND (o.was_enabled AND o.old_age BETWEEN 1 AND o.age) IS NOT TRUE
-      AND NOT (o.key = ANY (p_chosen) AND (o.flag_chosen OR o.was_enabled IS TRUE))
+    SELECT ARRAY(
+        SELECT a.key FROM (VALUES
+            ('retentionSeconds', q.retention_seconds), ('completedRetentionSeconds', q.completed_retention_seconds), ('maxWaitTimeSeconds', q.max_wait_time_seconds)
+        ) AS a (key, age)
+        WHERE (a.age > 0) IS NOT TRUE OR (p_defaults ->> a.key)::NUMERIC BETWEEN 1 AND a.age
+           OR q.has_sqs AND a.key <> 'maxWaitTimeSeconds' -- they stand for its MessageRetentionPeriod
+        UNION ALL
+        SELECT o.key FROM (VALUES
+            ('retentionEnabled',   q.retention_enabled IS NOT TRUE OR q.has_sqs),
+            ('partitionIdleSeconds', TRUE), -- 0 leaves it to the maintainer, whose period may be shorter
+            ('onExhausted',        q.on_exhausted = 'halt'),
+            ('maxSize',            q.max_queue_size > 0),
+            ('maxDeliveries',      q.max_deliveries > 0),
+            ('deadLetterQueue',    q.dead_letter_queue),
+            ('dlqAfterMaxRetries', q.dlq_after_max_retries),
+            ('dedupWindowSeconds', q.dedup_window_seconds > (p_defaults ->> 'dedupWindowSeconds')::NUMERIC),
+            ('delayedProcessing',  q.has_sqs AND q.name LIKE '%.fifo') -- its DelaySeconds
+        ) AS o (key, kept) WHERE o.kept)
 $$;
 
 -- Writes the options of a queue and creates the queue if needed. An omitted option is reset to
--- its default, unless p_options has "_merge": true and the queue already exists. JSON null selects
+-- its default, unless queue_kept_options_v1 names it or p_options has "_merge": true. JSON null selects
 -- the default in both modes. The tenant's defaults come before the built-in ones. Keys that are not options are ignored.
 --
 -- p_known names the options that the caller knows. Any other omitted option keeps its stored value,
 -- because an older broker drops it from a request and cannot tell whether the client has sent it.
--- So does an omitted option that stands for an attribute of an SQS queue.
---
--- "switchedOff" in the result is queue_switched_off_v1 of the locked row, so that of several concurrent
--- calls only the one that changed an option reports it. "switchedOn" is likewise queue_switched_on_v1.
 --
 -- It never ends encryption, nor declines that of the defaults in a new queue, because the original's clients always send
 -- encryptionEnabled: false. Only queue_end_encryption_v1 does.
@@ -227,8 +230,7 @@ DECLARE
     v_values  JSONB;
     v_queue   queen.queues;
     v_created BOOLEAN := FALSE;
-    v_off     JSONB;
-    v_before  queen.queues;
+    v_default JSONB := queen.queue_options_in_effect_v1((queen.queue_defaults_v1(p_tenant)).r_options);
     v_problem JSONB := COALESCE(queen.queue_options_problem_v1(v_given), queen.encryption_problem_v1(v_given, p_tenant, p_queue));
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
@@ -239,7 +241,7 @@ BEGIN
     IF v_problem IS NOT NULL THEN
         RETURN v_problem;
     END IF;
-    v_given := queen.queue_options_with_flags_v1(v_given);
+    v_given := queen.queue_options_without_flags_v1(v_given);
 
     -- The loop creates the queue again if it is deleted while this call waits for its row.
     LOOP
@@ -254,25 +256,29 @@ BEGIN
     END LOOP;
 
     IF NOT v_created THEN
+        -- Switching retention on must not revive an age that had no effect. Only a merge that names no age asks for that.
+        IF v_queue.retention_enabled IS NOT TRUE
+           AND (v_given -> '_merge' IS DISTINCT FROM 'true' OR v_given ?| '{retentionSeconds,completedRetentionSeconds}')
+           AND v_given ? 'retentionEnabled' AND COALESCE(v_given ->> 'retentionEnabled', v_default ->> 'retentionEnabled') = 'true' THEN
+            v_given := '{"retentionSeconds": 0, "completedRetentionSeconds": 0}' || v_given;
+        END IF;
+        -- For generation 8, this flag alone meant a delay of a second.
+        IF p_options @> '{"retryDelayActive": true, "_merge": true}' AND v_queue.retry_delay = 0 THEN
+            v_given := '{"retryDelay": 1000}' || v_given;
+        END IF;
         v_kept := ARRAY(
             SELECT o.r_key FROM queen.queue_option_table_v1() AS o
-            WHERE NOT v_given ? o.r_key AND (v_given -> '_merge' = 'true' OR o.r_key <> ALL (p_known) OR o.r_key = ANY (queen.sqs_options_v1(v_queue))));
-        v_off := queen.queue_switched_off_v1(v_queue, v_given) - v_kept;
-        v_before := v_queue;
+            WHERE NOT v_given ? o.r_key
+              AND (v_given -> '_merge' = 'true' OR o.r_key <> ALL (p_known) OR o.r_key = ANY (queen.queue_kept_options_v1(v_queue, v_default))));
     END IF;
-    v_values := queen.queue_columns_v1(queen.queue_options_in_effect_v1((queen.queue_defaults_v1(p_tenant)).r_options))
+    v_values := queen.queue_columns_v1(v_default)
         || queen.queue_columns_v1(v_given)
         || (SELECT COALESCE(jsonb_object_agg(o.r_column, CASE WHEN o.r_type = 'text' THEN to_jsonb(COALESCE(stored ->> o.r_column, '')) ELSE stored -> o.r_column END), '{}')
             FROM queen.queue_option_table_v1() AS o, to_jsonb(v_queue) AS stored WHERE o.r_key = ANY (v_kept));
-    IF COALESCE((v_values ->> 'max_queue_size')::INT, 0) <= 0 THEN
-        v_values := v_values || '{"max_size_active": false}';
-    END IF;
     IF v_queue.encryption_enabled THEN
         v_values := v_values - 'encryption_enabled';
     END IF;
     v_queue := queen.queue_set_columns_v1(v_queue.id, v_values);
-    -- The tenant's defaults may have kept an omitted option on.
-    v_off := NULLIF(v_off - ARRAY(SELECT jsonb_object_keys(queen.queue_switched_off_v1(v_queue, '{}'))), '{}');
 
     RETURN jsonb_build_object(
         'configured', TRUE,
@@ -282,9 +288,9 @@ BEGIN
         'namespace', v_queue.namespace,
         'task', v_queue.task,
         'storage', 'segments',
-        'options', queen.queue_options_v1(v_queue) - 'namespace' - 'task')
-        || jsonb_strip_nulls(jsonb_build_object('switchedOff', v_off,
-               'switchedOn', CASE WHEN NOT v_created THEN queen.queue_switched_on_v1(v_before, v_queue, v_kept || ARRAY(SELECT jsonb_object_keys(v_given))) END))
+        -- The original's clients expect their ttl back. Brokers of generation 8 read the flag, and no client may write it back.
+        'options', (queen.queue_options_v1(v_queue) - 'namespace' - 'task' - CASE WHEN 'retryDelayActive' = ANY (p_known) THEN '' ELSE 'retryDelayActive' END)
+            || jsonb_strip_nulls(jsonb_build_object('ttl', v_given -> 'ttl')))
         || CASE WHEN v_queue.encryption_enabled AND queen.current_key_id_v1() IS NOT NULL THEN '{"encryptionActive": true}'::JSONB ELSE '{}' END;
 END
 $$;
@@ -322,3 +328,39 @@ AS $$
     FROM queen.new_queue_options_v1(p_tenant, p_queue) AS d WHERE d.r_options <> '{}'
     LIMIT 1
 $$;
+
+-- Before generation 9, retryDelay and maxSize applied only together with a flag. This sets those without it to 0, so that
+-- no queue changes its behaviour, and only then gives new queues a delay.
+DO $$
+DECLARE
+    v_tenant  UUID;
+    v_options JSONB;
+    v_shared  JSONB;
+    v_all     JSONB;
+BEGIN
+    IF NOT EXISTS (
+        SELECT FROM pg_catalog.pg_attrdef AS d JOIN pg_catalog.pg_attribute AS a ON a.attrelid = d.adrelid AND a.attnum = d.adnum
+        WHERE d.adrelid = 'queen.queues'::regclass AND a.attname = 'retry_delay' AND pg_catalog.pg_get_expr(d.adbin, d.adrelid) = '1000'
+    ) THEN
+        RETURN;
+    END IF;
+    ALTER TABLE queen.queues ALTER retry_limit SET DEFAULT 10, ALTER retry_delay SET DEFAULT 2000, ALTER retry_backoff SET DEFAULT 2;
+    UPDATE queen.queues
+    SET retry_delay = CASE WHEN retry_delay_active THEN retry_delay ELSE 0 END, max_queue_size = CASE WHEN max_size_active THEN max_queue_size ELSE 0 END;
+
+    v_shared := (queen.queue_defaults_v1(NULL)).r_options;
+    FOR v_tenant, v_options IN SELECT d.tenant_id, d.options FROM queen.queue_defaults AS d UNION ALL SELECT NULL, v_shared LOOP
+        -- A tenant's value did not take the installation's flag, and a delay of 1000 did not imply its own.
+        v_all := v_shared - CASE WHEN v_options ? 'retryDelay' THEN 'retryDelayActive' ELSE '' END
+            - CASE WHEN v_options ? 'maxSize' THEN 'maxSizeActive' ELSE '' END || v_options;
+        v_options := queen.queue_options_without_flags_v1((v_options - 'ttl')
+            || CASE WHEN v_options ?| '{retryDelay,retryDelayActive}' THEN jsonb_build_object('retryDelay', COALESCE(v_all -> 'retryDelay', '1000'),
+                   'retryDelayActive', COALESCE(v_all -> 'retryDelayActive', to_jsonb(v_all -> 'retryDelay' <> '1000'))) ELSE '{}' END
+            || CASE WHEN v_options ? 'maxSizeActive' THEN jsonb_build_object('maxSize', COALESCE(v_all -> 'maxSize', '0')) ELSE '{}' END);
+        UPDATE queen.queue_defaults AS d SET options = v_options, columns = queen.queue_columns_v1(v_options) WHERE d.tenant_id = v_tenant;
+        UPDATE queen.system_state AS s SET value = jsonb_build_object('options', v_options, 'columns', queen.queue_columns_v1(v_options))
+        WHERE s.key = 'queue_defaults' AND v_tenant IS NULL;
+    END LOOP;
+END
+$$;
+COMMIT;

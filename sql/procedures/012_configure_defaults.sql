@@ -15,23 +15,6 @@ AS $$
     FROM queen.queue_defaults_v1(p_tenant) AS d
 $$;
 
--- Returns the columns that valid defaults set.
-CREATE OR REPLACE FUNCTION queen.queue_default_columns_v1(p_options JSONB)
-RETURNS JSONB
-LANGUAGE sql STABLE
-AS $$
-    SELECT queen.queue_columns_v1(queen.queue_options_with_flags_v1(p_options))
-        || CASE WHEN (p_options ->> 'maxSize')::NUMERIC > 0 OR p_options = '{}' THEN '{}' ELSE '{"max_size_active": false}'::JSONB END
-$$;
-
--- Returns the defaults to store when p_given replaces p_stored. Only false ends encryptionEnabled, and not an omission or null.
-CREATE OR REPLACE FUNCTION queen.queue_defaults_replaced_v1(p_stored JSONB, p_given JSONB)
-RETURNS JSONB
-LANGUAGE sql IMMUTABLE
-AS $$
-    SELECT CASE WHEN p_stored -> 'encryptionEnabled' = 'true' THEN '{"encryptionEnabled": true}'::JSONB ELSE '{}' END || jsonb_strip_nulls(p_given)
-$$;
-
 -- Replaces the defaults of a tenant or, if p_options is NULL, deletes them. The options must be valid. Returns queue_defaults_view_v1,
 -- or encryption_problem_v1 without a change.
 CREATE OR REPLACE FUNCTION queen.queue_defaults_put_v1(p_tenant UUID, p_options JSONB)
@@ -48,9 +31,9 @@ BEGIN
         DELETE FROM queen.queue_defaults AS d WHERE d.tenant_id = p_tenant;
     ELSE
         INSERT INTO queen.queue_defaults AS d
-        SELECT p_tenant, o, queen.queue_default_columns_v1(o) FROM queen.queue_defaults_replaced_v1(NULL, p_options) AS o
+        SELECT p_tenant, o, queen.queue_columns_v1(o) FROM queen.queue_defaults_replaced_v1(NULL, p_options) AS o
         ON CONFLICT (tenant_id) DO UPDATE
-        SET (options, columns) = (SELECT o, queen.queue_default_columns_v1(o) FROM queen.queue_defaults_replaced_v1(d.options, p_options) AS o);
+        SET (options, columns) = (SELECT o, queen.queue_columns_v1(o) FROM queen.queue_defaults_replaced_v1(d.options, p_options) AS o);
     END IF;
     RETURN queen.queue_defaults_view_v1(p_tenant);
 END
@@ -78,7 +61,7 @@ BEGIN
         END IF;
         PERFORM queen.register_writer_v1();
         INSERT INTO queen.system_state AS s (key, value)
-        VALUES ('queue_defaults', jsonb_build_object('options', v_options, 'columns', queen.queue_default_columns_v1(v_options)))
+        VALUES ('queue_defaults', jsonb_build_object('options', v_options, 'columns', queen.queue_columns_v1(v_options)))
         ON CONFLICT (key) DO UPDATE SET value = excluded.value, updated_at = now() WHERE COALESCE(s.value -> 'options', '{}') = v_old;
         EXIT WHEN FOUND; -- otherwise another broker has just replaced them
     END LOOP;
@@ -102,5 +85,5 @@ AS $$
         WHERE s.r_tenant = p_tenant
         GROUP BY 1) AS g ON g.r_queue_id = q.id
     WHERE q.tenant_id = p_tenant AND COALESCE(g.pops, NOT q.has_sqs)
-      AND (q.retry_delay_active AND least(q.retry_delay, q.retry_max_delay, q.retry_limit) > 0) IS NOT TRUE
+      AND least(q.retry_delay, q.retry_max_delay, q.retry_limit) <= 0
 $$;

@@ -4,20 +4,23 @@
 -- Locks: only those of a SELECT. An upgrade builds the index under SHARE.
 -- Re-applying is safe: the index is left alone if it exists, and the functions are replaced.
 
-CREATE INDEX IF NOT EXISTS idx_queues_bounded ON queen.queues (id) WHERE max_size_active;
+CREATE INDEX IF NOT EXISTS idx_queues_max_size ON queen.queues (id) WHERE max_queue_size > 0;
+BEGIN;
+DROP INDEX IF EXISTS queen.idx_queues_bounded;
+COMMIT;
 
--- Lists the queues of all tenants that have an active maxSize.
+-- Lists the queues of all tenants that have a maxSize.
 CREATE OR REPLACE FUNCTION queen.bounded_queues_v1()
 RETURNS TABLE (r_id UUID, r_tenant UUID, r_name TEXT, r_max_size INTEGER)
 LANGUAGE sql STABLE
 AS $$
     SELECT q.id, q.tenant_id, q.name::TEXT, q.max_queue_size
     FROM queen.queues AS q
-    WHERE q.max_size_active AND q.max_queue_size > 0
+    WHERE q.max_queue_size > 0
 $$;
 
--- Returns the number of pending messages of each queue, in the order of p_queues. As in the
--- statistics, a message is pending until the slowest group has completed it.
+-- Returns the number of pending messages of each queue, in the order of p_queues. A message is
+-- pending until the slowest group has completed it. Beside named groups the queue mode never counts (see log_queue_starts_v2).
 CREATE OR REPLACE FUNCTION queen.queues_pending_v1(p_queues UUID[])
 RETURNS BIGINT[]
 LANGUAGE sql STABLE

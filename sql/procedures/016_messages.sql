@@ -70,7 +70,8 @@ BEGIN
     ELSIF v_unfinished IS NULL THEN
         SELECT c.r_done, c.r_leased, '{}' INTO v_done, v_leased, v_unfinished FROM queen.log_consumption_v1(ARRAY[p_pid]) AS c;
     ELSE
-        SELECT COALESCE(min(r.r_committed) FILTER (WHERE r.r_group NOT IN ('__sqs__', '__QUEUE_MODE__')), p_high), bool_or(r.r_leased_until > now())
+        SELECT COALESCE(min(r.r_committed) FILTER (WHERE r.r_group <> '__sqs__' AND (r.r_group <> '__QUEUE_MODE__'
+                   OR queen.log_queue_mode_counts_v1((SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = p_pid)))), p_high), bool_or(r.r_leased_until > now())
         INTO v_done, v_leased
         FROM queen.log_readers_of_v1(ARRAY[p_pid]) AS r;
     END IF;

@@ -10,7 +10,7 @@
 
 -- Returns the range of offsets in a partition that can contain messages with p_status, or no row if
 -- there is none. A NULL status matches every message. From the first open SQS message on, any status can occur,
--- and a replay for one group can be completed behind pending messages. The last three parameters are the result of log_queue_starts_v1.
+-- and a replay for one group can be completed behind pending messages. The last three parameters are the result of log_queue_starts_v2.
 --
 -- The sidecar outlasts the messages that retention deletes. If one of those was not completed, the range begins after
 -- them, because it will never be delivered.
@@ -50,7 +50,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT s.r_high, s.r_low
     FROM queen.log_partitions AS p
-    CROSS JOIN LATERAL queen.log_queue_starts_v1(p.queue_id) AS g
+    CROSS JOIN LATERAL queen.log_queue_starts_v2(p.queue_id) AS g
     CROSS JOIN LATERAL queen.log_browse_span_v2(p.id, p_floor, p_last, p_status,
         p.log_start, p.oldest_live_at, p.last_write_at, g.r_groups, g.r_starts, g.r_checksum) AS s
     WHERE p.id = p_pid
@@ -104,7 +104,7 @@ BEGIN
         FROM (
             SELECT l.*, row_number() OVER (PARTITION BY u.id) AS n
             FROM unnest(p_queues) AS u (id)
-            CROSS JOIN LATERAL queen.log_queue_starts_v1(u.id) AS g
+            CROSS JOIN LATERAL queen.log_queue_starts_v2(u.id) AS g
             CROSS JOIN LATERAL (
                 SELECT p.id, queen.log_written_at_v1(p.last_write_at, p.written_at) AS written, p.txns_start, s.r_high, s.r_low
                 FROM queen.log_partitions AS p
@@ -131,7 +131,7 @@ BEGIN
     RETURN QUERY
     SELECT l.id, l.written, l.r_high, l.r_low, l.txns_start
     FROM unnest(p_queues) AS q (id)
-    CROSS JOIN LATERAL queen.log_queue_starts_v1(q.id) AS g
+    CROSS JOIN LATERAL queen.log_queue_starts_v2(q.id) AS g
     CROSS JOIN LATERAL (
         SELECT p.id, p.written, p.txns_start, s.r_high, s.r_low
         FROM (

@@ -47,8 +47,8 @@ AS $$
     CROSS JOIN LATERAL (SELECT CASE WHEN p.replay_end >= u.off AND NOT p_replays THEN queen.log_step_over_v1(p.id, NULL, u.off) ELSE u.off END) AS n (next)
 $$;
 
--- Returns the indexes, from 1, of the positions at which a fetch has no reason to wait.
-CREATE OR REPLACE FUNCTION queen.log_fetch_probe_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_offsets BIGINT[])
+-- Returns the indexes, from 1, of the positions at which a fetch has no reason to wait. log_fetch_v3 describes p_pids.
+CREATE OR REPLACE FUNCTION queen.log_fetch_probe_v2(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_offsets BIGINT[], p_pids UUID[])
 RETURNS INT[]
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
@@ -57,11 +57,14 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 BEGIN
-    RETURN ARRAY(SELECT p.r_ord FROM queen.log_fetch_positions_v2(p_tenants, p_queues, p_partitions, p_offsets, FALSE) AS p WHERE p.r_state <> 'empty');
+    RETURN ARRAY(
+        SELECT p.r_ord FROM queen.log_fetch_positions_v2(p_tenants, p_queues, p_partitions, p_offsets, FALSE) AS p
+        WHERE p.r_state <> 'empty' OR COALESCE(p_pids[p.r_ord], p.r_pid) IS DISTINCT FROM p.r_pid);
 END
 $$;
 
--- Reads the entries of a fetch in one snapshot. Each entry has a row with its state and watermarks.
+-- Reads the entries of a fetch in one snapshot. Each entry has a row with its state and watermarks. The state is
+-- 'replaced' if p_pids names a partition for the entry, and that is not the one which has the name now.
 -- A ready one also has its share of the response in r_bytes, and is followed by these rows:
 --
 --   segment    a segment to read, in the order of offsets
@@ -76,11 +79,12 @@ $$;
 --
 -- Sizes come from the headers of the blobs, so a blob is read only if it is returned (invariant
 -- byte-bounds). The caller needs memory for two copies of every blob, and to decode one at a time.
-CREATE OR REPLACE FUNCTION queen.log_fetch_v2(
+CREATE OR REPLACE FUNCTION queen.log_fetch_v3(
     p_tenant     UUID,
     p_queues     TEXT[],
     p_partitions TEXT[],
     p_offsets    BIGINT[],
+    p_pids       UUID[],
     p_max_bytes  BIGINT[],
     p_first      INT,
     p_bytes      BIGINT,
@@ -89,7 +93,7 @@ CREATE OR REPLACE FUNCTION queen.log_fetch_v2(
     p_replays    BOOLEAN -- see log_fetch_positions_v2; without it, the first segment may start after the entry's offset
 )
 RETURNS TABLE (r_ord INT, r_kind TEXT, r_start BIGINT, r_high BIGINT, r_bytes BIGINT,
-               r_base BIGINT, r_end BIGINT, r_created_at TEXT, r_key_id TEXT, r_blob BYTEA)
+               r_base BIGINT, r_end BIGINT, r_created_at TEXT, r_key_id TEXT, r_blob BYTEA, r_pid UUID)
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -122,13 +126,14 @@ BEGIN
         ORDER BY p.r_ord < p_first, p.r_ord
     LOOP
         r_ord := e.r_ord;
-        r_kind := e.r_state;
+        r_pid := e.r_pid;
+        r_kind := CASE WHEN e.r_state <> 'unknown' AND COALESCE(p_pids[r_ord], r_pid) IS DISTINCT FROM r_pid THEN 'replaced' ELSE e.r_state END;
         r_start := e.r_start;
         r_high := e.r_high;
         r_bytes := CASE WHEN e.all_wanted > p_bytes THEN e.wanted * p_bytes / e.all_wanted ELSE e.wanted END;
         r_blob := NULL;
         RETURN NEXT;
-        CONTINUE WHEN e.r_state <> 'ready' OR v_left <= 0;
+        CONTINUE WHEN r_kind <> 'ready' OR v_left <= 0;
 
         v_share := r_bytes;
         v_next := e.off;

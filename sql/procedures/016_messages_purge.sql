@@ -57,7 +57,7 @@ BEGIN
     LOOP
         UPDATE queen.log_consumers AS c
         SET committed = u.last, batch_end = NULL, worker_id = NULL, lease_expires_at = NULL, lease_acquired_at = NULL,
-            attempt_offset = NULL, attempt_count = 0, superseded = queen.log_supersede_v1(c.superseded, c.worker_id),
+            attempt_offset = NULL, attempt_count = 0, implicit_acks = NULL, superseded = queen.log_supersede_v1(c.superseded, c.worker_id),
             skipped = queen.log_skipped_after_v1(c.skipped, c.committed, u.last, 'unknown')
         FROM unnest(v_group.row_id, v_group.lasts) AS u (row_id, last)
         WHERE c.ctid = u.row_id AND c.committed < u.last;
@@ -157,8 +157,11 @@ END
 $$;
 
 -- Lists the dead letters or traces that a purge deletes, in the order of the partitions. A dead
--- letter that was stored after the cutoff is included if its message has been purged.
-CREATE OR REPLACE FUNCTION queen.log_purge_rows_v1(p_what TEXT, p_pids UUID[], p_cutoff TIMESTAMPTZ)
+-- letter that was stored after the cutoff is included if its message has been purged. With p_queue, the traces of its
+-- removed partitions follow, or of those named p_partition.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_purge_rows_v1(TEXT, UUID[], TIMESTAMPTZ);
+CREATE OR REPLACE FUNCTION queen.log_purge_rows_v1(p_what TEXT, p_pids UUID[], p_cutoff TIMESTAMPTZ, p_queue UUID, p_partition TEXT)
 RETURNS TABLE (r_ord INT, r_id UUID)
 LANGUAGE sql STABLE
 AS $$
@@ -173,7 +176,12 @@ AS $$
         WHERE p_what = 'traces' AND t.partition_id = u.pid AND t.created_at < p_cutoff
         OFFSET 0
     ) AS x
+    UNION ALL
+    SELECT greatest(cardinality(p_pids), 1), t.id FROM queen.message_traces AS t
+    WHERE p_what = 'traces' AND t.queue_id = p_queue AND (p_partition IS NULL OR t.partition_name = p_partition) AND t.created_at < p_cutoff
+      AND NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = t.partition_id)
 $$;
+COMMIT;
 
 -- Runs one step of a purge: it deletes, or with p_dry_run counts, the 'messages', 'deadLetters' or
 -- 'traces' of up to p_partitions partitions whose names are not below p_from. A step deletes at most
@@ -214,6 +222,7 @@ DECLARE
     v_names  TEXT[];
     v_ids    UUID[];
     v_resume INT;
+    v_removed UUID; -- the queue, in the step for its last partitions
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
     r_deleted := 0;
@@ -239,12 +248,15 @@ BEGIN
         v_pids := v_pids[:p_partitions];
     ELSE
         SELECT ARRAY[p.id], ARRAY[p.name] INTO v_pids, v_names FROM queen.log_partition_named_v1(v_queue, p_partition) AS p;
-        IF NOT FOUND AND p_cutoff IS NULL THEN -- later on, cleanup may have removed the emptied partition
+        -- After the first step, cleanup may have removed the emptied partition.
+        IF NOT FOUND AND p_cutoff IS NULL
+           AND NOT EXISTS (SELECT FROM queen.message_traces AS t WHERE t.queue_id = v_queue AND t.partition_name = p_partition) THEN
             r_missing := 'partition';
             RETURN;
         END IF;
     END IF;
 
+    v_removed := CASE WHEN v_names[p_partitions + 1] IS NULL THEN v_queue END;
     IF p_what = 'messages' AND p_dry_run THEN
         SELECT COALESCE(sum(b.r_last - b.r_start + 1), 0) INTO r_deleted FROM queen.log_purge_bounds_v1(v_pids, r_cutoff) AS b;
     ELSIF p_what = 'messages' THEN
@@ -256,10 +268,10 @@ BEGIN
             NULL; -- the deduplication ids then last until they expire
         END;
     ELSIF p_dry_run THEN
-        SELECT count(*) INTO r_deleted FROM queen.log_purge_rows_v1(p_what, v_pids, r_cutoff);
+        SELECT count(*) INTO r_deleted FROM queen.log_purge_rows_v1(p_what, v_pids, r_cutoff, v_removed, p_partition);
     ELSE
         SELECT array_agg(x.r_id), CASE WHEN count(*) = p_rows THEN max(x.r_ord) END INTO v_ids, v_resume
-        FROM (SELECT * FROM queen.log_purge_rows_v1(p_what, v_pids, r_cutoff) LIMIT p_rows) AS x;
+        FROM (SELECT * FROM queen.log_purge_rows_v1(p_what, v_pids, r_cutoff, v_removed, p_partition) LIMIT p_rows) AS x;
         IF p_what = 'traces' THEN
             -- The index scan visits the rows by id. FOR UPDATE would need the right to update traces.
             DELETE FROM queen.message_traces AS t WHERE t.id = ANY (v_ids);
@@ -269,6 +281,6 @@ BEGIN
         END IF;
         GET DIAGNOSTICS r_deleted = ROW_COUNT;
     END IF;
-    r_next := v_names[COALESCE(v_resume, p_partitions + 1)];
+    r_next := CASE WHEN v_resume IS NULL THEN v_names[p_partitions + 1] ELSE COALESCE(v_names[v_resume], p_from) END;
 END
 $$;

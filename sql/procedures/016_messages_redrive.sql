@@ -219,6 +219,28 @@ BEGIN
 END
 $$;
 
+-- Reports whether a replay to all groups of p_to_queue could repeat a message for one that has not given it up. That is a named
+-- group that reads p_queue too. It is any group if those that failed read p_to_queue, because the message may have come from there.
+-- p_group is that of the dead letters, or NULL for any.
+CREATE OR REPLACE FUNCTION queen.log_replay_repeats_v1(p_tenant UUID, p_queue TEXT, p_to_queue TEXT, p_group TEXT)
+RETURNS BOOLEAN
+LANGUAGE sql STABLE
+AS $$
+    SELECT EXISTS (
+        SELECT FROM queen.queues AS q
+        JOIN queen.queues AS t ON t.tenant_id = p_tenant AND t.name = p_to_queue
+        CROSS JOIN LATERAL (
+            SELECT s.r_group FROM queen.log_subscribers_v1() AS s WHERE s.r_tenant = p_tenant AND s.r_queue_id = q.id
+            UNION -- A group that pops partitions by name has no subscription.
+            SELECT c.consumer_group FROM queen.log_partitions AS p JOIN queen.log_consumers AS c ON c.partition_id = p.id
+            WHERE p.queue_id = q.id AND t.id <> q.id) AS r (name)
+        JOIN queen.log_dlq_groups_v1(p_tenant, p_queue, p_group) AS g ON g.r_group NOT IN (r.name, '__send__', '__timer__')
+        WHERE q.tenant_id = p_tenant AND q.name = p_queue AND r.name <> '__QUEUE_MODE__' AND queen.log_group_reads_v1(t.id, r.name))
+    OR (SELECT bool_and(g.r_group <> '__QUEUE_MODE__' AND queen.log_group_reads_v1(t.id, g.r_group))
+        FROM queen.queues AS t, queen.log_dlq_groups_v1(p_tenant, p_queue, p_group) AS g
+        WHERE t.tenant_id = p_tenant AND t.name = p_to_queue AND g.r_group NOT IN ('__send__', '__timer__')) IS TRUE
+$$;
+
 -- Deletes up to p_rows matching dead letters whose message was already replayed, and returns their
 -- number.
 CREATE OR REPLACE FUNCTION queen.log_redrive_drop_v1(p_filters JSONB, p_rows INT)

@@ -30,9 +30,10 @@ DECLARE
     v_tenant    UUID := (p_data ->> '_tenant')::UUID;
     v_owner     UUID;
     v_queue     UUID;
+    v_name      TEXT;
     v_id        UUID;
 BEGIN
-    SELECT q.tenant_id, q.id INTO v_owner, v_queue
+    SELECT q.tenant_id, q.id, p.name INTO v_owner, v_queue, v_name
     FROM queen.log_partitions AS p
     JOIN queen.queues AS q ON q.id = p.queue_id
     WHERE p.id = v_partition;
@@ -45,10 +46,10 @@ BEGIN
     IF p_data ->> 'keyId' IS NULL AND p_data -> 'data' NOT IN ('{}', 'null') AND queen.log_partition_encrypts_v1(v_partition) THEN
         PERFORM queen.reject_plaintext_v1();
     END IF;
-    INSERT INTO queen.message_traces (partition_id, transaction_id, consumer_group, event_type, data, worker_id, tenant_id, queue_id, key_id)
+    INSERT INTO queen.message_traces (partition_id, transaction_id, consumer_group, event_type, data, worker_id, tenant_id, queue_id, partition_name, key_id)
     VALUES (v_partition, p_data ->> 'transactionId', COALESCE(p_data ->> 'consumerGroup', '__QUEUE_MODE__'),
         COALESCE(p_data ->> 'eventType', 'info'), COALESCE(p_data -> 'data', '{}'), p_data ->> 'workerId', COALESCE(v_owner, v_tenant), v_queue,
-        p_data ->> 'keyId')
+        v_name, p_data ->> 'keyId')
     RETURNING id INTO v_id;
     INSERT INTO queen.message_trace_names (trace_id, trace_name)
     SELECT v_id, n.name

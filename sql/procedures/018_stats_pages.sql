@@ -86,7 +86,7 @@ BEGIN
         CROSS JOIN LATERAL (SELECT x.name, x.has_pauses, x.has_sqs FROM queen.queues AS x WHERE x.id = p.queue_id OFFSET 0) AS q
         CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, NULL, k.r_done) AS f
         -- Only an SQS queue needs the subscribers here, and reading them for each partition is slow.
-        LEFT JOIN LATERAL (SELECT * FROM queen.log_queue_starts_v1(p.queue_id) WHERE q.has_sqs OFFSET 0) AS s ON TRUE
+        LEFT JOIN LATERAL (SELECT * FROM queen.log_queue_starts_v2(p.queue_id) WHERE q.has_sqs OFFSET 0) AS s ON TRUE
         CROSS JOIN LATERAL queen.log_backlog_v1(p.id, f.r_wanted, f.r_pending, NULL, NULL, p.log_start, s.r_groups, s.r_starts) AS b
         ORDER BY p.name, q.name
     );

@@ -93,3 +93,28 @@ AS $$
     ) AS m (name, empty, query)
     CROSS JOIN LATERAL queen.statistic_v1(m.query) AS s
 $$;
+
+-- Lists the oldest transactions of other clients that can block vacuum or hold locks in this database. A dump
+-- runs many statements under one snapshot, so the age of its transaction matters and not that of its query. Of
+-- another role's session, only the names and the snapshot may be visible.
+CREATE OR REPLACE FUNCTION queen.open_transactions_v1()
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT COALESCE(queen.statistic_v1($q$
+        SELECT jsonb_agg(s) FROM (
+            SELECT a.pid, a.application_name AS application, a.usename AS role,
+                   a.application_name ~* '^(pg_dump|pg_basebackup|pgbackrest|barman|wal-g|pgcopydb)' OR a.query ~* '^\s*COPY\M.*\mTO\s+STDOUT' AS backup,
+                   a.wait_event_type = 'Lock' AS "waitsForLock",
+                   extract(epoch FROM clock_timestamp() - a.xact_start) AS transaction,
+                   extract(epoch FROM clock_timestamp() - a.query_start) AS query,
+                   CASE WHEN a.state LIKE 'idle in transaction%' THEN extract(epoch FROM clock_timestamp() - a.state_change) END AS idle,
+                   CASE WHEN a.state IS NULL THEN greatest(age(a.backend_xmin), age(a.backend_xid)) END AS "hiddenSnapshotAge"
+            FROM pg_catalog.pg_stat_activity AS a
+            WHERE a.pid <> pg_backend_pid() AND a.usesysid IS NOT NULL AND COALESCE(a.backend_type, 'client backend') = 'client backend'
+              AND (a.backend_xid IS NOT NULL OR a.datname = current_database() AND (a.xact_start IS NOT NULL OR a.backend_xmin IS NOT NULL))
+              AND (a.xact_start > clock_timestamp() - INTERVAL '1 second') IS NOT TRUE
+            ORDER BY a.xact_start, age(a.backend_xmin) DESC
+            LIMIT 100
+        ) AS s$q$), '[]')
+$$;

@@ -93,7 +93,10 @@ BEGIN
     ) AS l;
     RETURN QUERY
     SELECT v_now, s.tenant_id, s.queue, s.schedule_key, COALESCE(s.cron, ''), COALESCE(s.timezone, ''), COALESCE(s.every_ms, 0),
-           s.next_at, octet_length(s.payload), CASE WHEN queen.has_key_v1(s.key_id) THEN '' ELSE s.key_id END
+           s.next_at, octet_length(s.payload),
+           CASE WHEN NOT queen.has_key_v1(s.key_id) THEN s.key_id
+                WHEN s.key_id IS NULL AND queen.current_key_id_v1() IS NULL AND queen.queue_encrypts_v1(s.tenant_id, s.queue) THEN 'of its queue'
+                ELSE '' END
     FROM (
         -- At equal times the locked row sorts first, so only an earlier row of another transaction delays it.
         SELECT a.place, bool_and(a.ours) OVER (PARTITION BY a.tenant_id, a.queue, a."partition" ORDER BY a.visible_at, a.ours DESC) AS next
@@ -111,6 +114,32 @@ BEGIN
     WHERE o.next
     ORDER BY s.visible_at, s.tenant_id, s.queue, s.schedule_key;
 END
+$$;
+
+-- Returns those of some locked schedules that were set before their queue began to encrypt. The caller stores their
+-- payloads as envelopes before it fires them (invariant encryption-in-sql).
+CREATE OR REPLACE FUNCTION queen.log_schedules_in_the_clear_v1(p_tenants UUID[], p_queues TEXT[], p_keys TEXT[])
+RETURNS TABLE (r_place INT, r_payload TEXT)
+LANGUAGE sql STABLE
+SET enable_seqscan = off
+SET jit = off
+AS $$
+    SELECT u.place::INT - 1, s.payload
+    FROM unnest(p_tenants, p_queues, p_keys) WITH ORDINALITY AS u (tenant_id, queue, schedule_key, place)
+    CROSS JOIN LATERAL (
+        SELECT x.payload FROM queen.log_schedules AS x
+        WHERE x.tenant_id = u.tenant_id AND x.queue = u.queue AND x.schedule_key = u.schedule_key AND x.key_id IS NULL
+        OFFSET 0) AS s
+    WHERE queen.queue_encrypts_v1(u.tenant_id, u.queue)
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_schedule_seal_v1(p_tenant UUID, p_queue TEXT, p_key TEXT, p_envelope TEXT)
+RETURNS VOID
+LANGUAGE sql
+SET enable_seqscan = off
+AS $$
+    UPDATE queen.log_schedules AS s SET payload = p_envelope, key_id = queen.current_key_id_v1()
+    WHERE s.tenant_id = p_tenant AND s.queue = p_queue AND s.schedule_key = p_key
 $$;
 
 -- Settles schedules that this transaction has locked. One without an error gets a staged message, in

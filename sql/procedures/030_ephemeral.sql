@@ -1,7 +1,8 @@
 -- The declarations and quotas of ephemeral queues. Their messages exist only in the memory of brokers.
 -- The tables are in schema.sql, because 029_table_properties.sql must find them.
 --
--- Locks: one row of queen.ephemeral_queues in a call, and no other row in the same transaction.
+-- Locks: one row of queen.ephemeral_queues in a call, and no other row in the same transaction. The shared
+-- advisory locks (737006, hash of a broker's name) never wait, and only show in pg_locks which brokers run.
 -- Re-applying is safe: every function keeps its signature, and only missing privileges are granted.
 
 -- Renders one declaration.
@@ -76,6 +77,31 @@ AS $$
                               ORDER BY q.max_bytes NULLS LAST, q.tenant_id), '[]')
     FROM (SELECT e.* FROM queen.ephemeral_quota AS e
           ORDER BY e.max_bytes NULLS LAST, e.tenant_id LIMIT greatest(COALESCE(p_max_tenants, 10000), 1)) AS q
+$$;
+
+-- Marks the session as one of a running broker. The mark ends with the session, so a broker that was killed leaves none, and nothing is written.
+CREATE OR REPLACE FUNCTION queen.broker_announce_v1(p_name TEXT)
+RETURNS BOOLEAN
+LANGUAGE sql
+AS $$
+    SELECT pg_try_advisory_lock_shared(737006, hashtext(p_name))
+$$;
+
+-- Counts the running brokers other than p_known. A frozen or unreachable one keeps its sessions, but does not use them.
+-- The activity of another role's sessions is hidden, so they count for as long as they exist.
+CREATE OR REPLACE FUNCTION queen.brokers_outside_v1(p_known TEXT[])
+RETURNS BIGINT
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    RETURN (
+        SELECT count(DISTINCT l.objid)
+        FROM pg_catalog.pg_locks AS l
+        WHERE l.locktype = 'advisory' AND l.objsubid = 2 AND l.classid = 737006
+          AND l.database = (SELECT d.oid FROM pg_catalog.pg_database AS d WHERE d.datname = current_database())
+          AND l.objid <> ALL (ARRAY(SELECT hashtext(k.name)::OID FROM unnest(p_known) AS k (name)))
+          AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_activity AS a WHERE a.pid = l.pid AND a.state_change < now() - INTERVAL '6 seconds'));
+END
 $$;
 
 -- A role that may write segments runs brokers, which need both tables. This grant keeps the runtime

@@ -104,6 +104,20 @@ BEGIN
 END
 $$;
 
+-- Reports whether a queue has messages, also staged or delayed ones. One statement reads all three tables, so
+-- that it finds a message that a sweeper is moving.
+CREATE OR REPLACE FUNCTION queen.queue_has_messages_v1(p_tenant UUID, p_queue_id UUID, p_queue TEXT)
+RETURNS BOOLEAN
+LANGUAGE sql STABLE
+AS $$
+    SELECT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.queue_id = p_queue_id AND p.last_offset >= p.log_start)
+        OR EXISTS (SELECT FROM queen.log_staged_delayed AS d
+                   WHERE d.tenant_id = p_tenant AND hashtextextended(d.queue, 0) = hashtextextended(p_queue, 0) AND d.queue = p_queue)
+        OR EXISTS (SELECT FROM queen.log_staged AS s
+                   WHERE s.shard = ANY (ARRAY(SELECT generate_series(0, 63)::SMALLINT))
+                     AND s.tenant_id = p_tenant AND hashtextextended(s.queue, 0) = hashtextextended(p_queue, 0) AND s.queue = p_queue)
+$$;
+
 -- Creates or replaces a webhook that the broker has validated. Only a broker can open the secrets, so it
 -- merges them and passes the revision that it has read, or NULL if it found no webhook. p_has_old_secret
 -- says that p_secrets includes a previous secret, and p_secret_changed that this call replaces the secret.
@@ -112,6 +126,7 @@ $$;
 --
 -- 'stale': p_revision is not the current one, so the broker must read again.
 -- 'limit': the tenant already has p_max webhooks.
+-- 'start': the group is new and the queue has messages, but p_settings has no subscriptionMode.
 CREATE OR REPLACE FUNCTION queen.webhook_put_v1(
     p_tenant         UUID,
     p_queue          TEXT,
@@ -131,6 +146,7 @@ AS $$
 DECLARE
     v_queue UUID;
     v_old   queen.webhooks;
+    v_mode  TEXT;
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
     IF p_revision IS NULL THEN
@@ -149,7 +165,16 @@ BEGIN
     IF v_queue IS NULL OR v_old.revision IS DISTINCT FROM p_revision THEN
         r_status := 'stale';
         RETURN;
-    ELSIF p_revision IS NULL THEN
+    END IF;
+    v_mode := COALESCE(p_settings ->> 'subscriptionMode', v_old.settings ->> 'subscriptionMode',
+        (SELECT CASE r.r_mode WHEN 'all' THEN 'all' ELSE 'new' END FROM queen.log_subscription_record_v1(v_queue, p_group) AS r));
+    IF v_mode IS NULL AND queen.queue_has_messages_v1(p_tenant, v_queue, p_queue) THEN
+        r_status := 'start';
+        RETURN;
+    END IF;
+    -- In an empty queue, only 'all' includes a message that is being pushed at this moment.
+    p_settings := p_settings || jsonb_build_object('subscriptionMode', COALESCE(v_mode, 'all'));
+    IF p_revision IS NULL THEN
         PERFORM queen.log_subscribe_v1(p_tenant, v_queue, p_group, p_settings ->> 'subscriptionMode', NULL, FALSE);
         INSERT INTO queen.webhooks (subscription_id, tenant_id, queue, consumer_group, settings, secrets, key_id)
         SELECT m.id, p_tenant, p_queue, p_group, p_settings, p_secrets, p_key_id

@@ -69,19 +69,32 @@ BEGIN
 END
 $$;
 
+-- Reports whether a name has no native use: no partition, which a dead letter needs too, no group, and no message on its way.
+CREATE OR REPLACE FUNCTION queen.sqs_unused_v1(p_tenant UUID, p_queue_id UUID, p_name TEXT)
+RETURNS BOOLEAN
+LANGUAGE sql STABLE
+AS $$
+    SELECT NOT (EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.queue_id = p_queue_id)
+        OR EXISTS (SELECT FROM queen.log_subscribers_v1() AS s WHERE s.r_queue_id = p_queue_id)
+        OR EXISTS (SELECT FROM queen.log_timers AS t WHERE t.tenant_id = p_tenant AND t.queue = p_name COLLATE "C")
+        OR EXISTS (SELECT FROM queen.log_schedules AS s WHERE s.tenant_id = p_tenant AND s.queue = p_name COLLATE "C")
+        OR queen.queue_has_messages_v1(p_tenant, p_queue_id, p_name))
+$$;
+
 -- Returns the options to merge into a queue for a MessageRetentionPeriod of p_period, which is NULL if the request names none.
--- p_adopted keeps them from deleting what native groups have not read (invariant sqs-retention).
+-- p_adopted keeps them from deleting what native groups have not read (invariant sqs-retention). A native queue gets the
+-- cleanup that SQS clients expect only if it is unused, since its messages may be a history that is kept on purpose.
 CREATE OR REPLACE FUNCTION queen.sqs_retention_options_v1(q queen.queues, p_adopted BOOLEAN, p_period INT)
 RETURNS JSONB
-LANGUAGE sql IMMUTABLE
+LANGUAGE sql STABLE
 AS $$
     SELECT jsonb_strip_nulls(jsonb_build_object(
                'retentionSeconds', CASE WHEN r.by_age AND (NOT p_adopted OR q.retention_seconds < p_period) THEN p_period END,
                'maxWaitTimeSeconds', CASE WHEN q.max_wait_time_seconds BETWEEN 1 AND p_period - 1 THEN p_period END,
-               'partitionIdleSeconds', CASE WHEN NOT q.has_sqs AND q.partition_idle_seconds = 0 THEN 900 END))
-        || CASE WHEN q.has_sqs OR r.by_age OR q.retention_enabled AND q.completed_retention_seconds > 0 THEN '{}' ELSE jsonb_build_object(
+               'partitionIdleSeconds', CASE WHEN r.unused AND q.partition_idle_seconds = 0 THEN 900 END))
+        || CASE WHEN NOT r.unused OR r.by_age OR q.retention_enabled AND q.completed_retention_seconds > 0 THEN '{}' ELSE jsonb_build_object(
                'retentionEnabled', TRUE, 'retentionSeconds', 0, 'completedRetentionSeconds', greatest(q.completed_retention_seconds, 60)) END
-    FROM (SELECT q.retention_enabled AND q.retention_seconds > 0) AS r (by_age)
+    FROM (SELECT q.retention_enabled AND q.retention_seconds > 0, NOT q.has_sqs AND queen.sqs_unused_v1(q.tenant_id, q.id, q.name) OFFSET 0) AS r (by_age, unused)
 $$;
 
 -- Replaces the attributes and tags of the revision p_revision or, if that is NULL, creates the SQS queue. It raises QQ001 if
@@ -108,6 +121,10 @@ BEGIN
         IF v_problem IS NOT NULL THEN
             RAISE EXCEPTION USING MESSAGE = v_problem ->> 'error', ERRCODE = 'QE002';
         END IF;
+    END IF;
+    -- Staged messages, timers and schedules create their queue only when they are stored, but it is native first.
+    IF p_revision IS NULL AND NOT queen.sqs_unused_v1(p_tenant, NULL, p_name) THEN
+        PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_name], '{}');
     END IF;
     INSERT INTO queen.queues (tenant_id, name, encryption_enabled) SELECT p_tenant, p_name, queen.queue_encrypts_v1(p_tenant, p_name) WHERE p_revision IS NULL
     ON CONFLICT (tenant_id, name) DO NOTHING

@@ -1,13 +1,14 @@
 -- Moving messages between SQS queues, as dead letters or for a move task, and the state of move tasks. SQL cannot
 -- read a segment, so sqs_receive_v1 hides the messages, and a broker packs their copies.
 --
--- Locks of a move: the target's queue row and partitions, the source's cursors and open messages, the remaining locks of
+-- Locks of a move: the target's queue row, log_hold_queues_v1 and the target's partitions, the source's cursors and open messages, the remaining locks of
 -- a push, and the task. The other functions lock only tasks and the row of sqs_queues.
 -- Re-applying is safe: CREATE OR REPLACE, and a recount that changes only wrong counts.
 
 -- Deletes messages from one queue and stores their copies in another. The arrays are as in 036_sqs_send.sql and 036_sqs_delete.sql.
 -- If a message has changed since it was hidden, nothing is moved, and r_changed lists the positions of those messages.
 -- Without p_task the copies are dead letters, which keep their receive count. Copies from a queue that encrypts must be encrypted.
+-- What a task moves back is for SQS consumers alone, because the native groups of that queue have had it.
 CREATE OR REPLACE FUNCTION queen.sqs_move_v1(
     p_tenant UUID, p_source UUID, p_pids UUID[], p_offsets BIGINT[], p_tokens BIGINT[], p_counts INT[],
     p_target UUID, p_partitions TEXT[], p_sizes INT[], p_hashes BYTEA[], p_blobs BYTEA[], p_task UUID, OUT r_changed INT[])
@@ -22,12 +23,16 @@ DECLARE
     v_n       INT[] := ARRAY[cardinality(p_partitions)];
     v_targets UUID[] := queen.log_resolve_partitions_v1(array_fill(p_tenant, v_n), array_fill(t.name, v_n), p_partitions,
         queen.sqs_partition_ids_v1(p_tenant, p_target, p_partitions));
+    v_back    BOOLEAN := EXISTS (
+        SELECT FROM queen.sqs_move_tasks AS k JOIN queen.queues AS q ON q.id = k.queue_id
+        WHERE k.id = p_task AND (COALESCE(k.destination, '') = '' OR q.name = t.dead_letter_queue));
     v_locked  UUID[];
     v_rows    TID[];
     v_first   TIMESTAMPTZ[];
 BEGIN
     PERFORM queen.reject_plaintext_v1() FROM queen.queues AS q
     WHERE q.id = p_source AND q.encryption_enabled AND queen.log_blob_key_id_v1(p_blobs[1]) IS NULL;
+    PERFORM queen.log_hold_queues_v1(v_targets) WHERE v_back;
     PERFORM queen.log_lock_partitions_v1(v_targets, NULL);
     v_locked := queen.sqs_lock_cursors_v1(p_source, p_pids);
     SELECT array_agg(i ORDER BY i) FILTER (WHERE m.place IS NULL), array_agg(m.place), array_agg(m.first_received_at ORDER BY i) INTO r_changed, v_rows, v_first
@@ -43,6 +48,7 @@ BEGIN
     PERFORM queen.sqs_advance_v1(v_locked, p_pids), queen.sqs_count_v1(p_source, -cardinality(v_rows), NULL);
     PERFORM queen.sqs_push_v1(p_tenant, t.name, v_targets, p_partitions, p_sizes, p_hashes, p_blobs,
         CASE WHEN p_task IS NULL THEN array_fill(0, ARRAY[cardinality(p_pids)]) END, p_counts, v_first, t.fifo);
+    PERFORM queen.log_restrict_segment_v1(u.pid, u.n, '__sqs__') FROM unnest(v_targets, p_sizes) AS u (pid, n) WHERE v_back;
     UPDATE queen.sqs_move_tasks AS k SET moved = k.moved + cardinality(p_pids) WHERE k.id = p_task;
 END
 $$;

@@ -1,6 +1,6 @@
 -- Released functions for managing queues, groups and roles that this build does not call.
 --
--- Locks: configure_queue_v1 takes the queue row FOR NO KEY UPDATE, then those of configure_queue_v3. Seeks
+-- Locks: configuring takes those of configure_queue_v3. Seeks
 -- and deletions take those listed in 010_log_admin.sql. They handle whole queues in one transaction, so
 -- they hold many locks for long. log_timers_lanes_v1 takes those of log_provision_v1.
 -- Re-applying is safe: CREATE OR REPLACE only.
@@ -20,8 +20,7 @@ END
 $$;
 
 -- configure_queue_v3 for brokers of generation 5, with the list of that release. Their retryDelay and maxSize are
--- documented to have no effect, so both flags are passed on and neither option becomes active. One that is active
--- stays active until it is set back to its default.
+-- documented to have no effect, so neither is passed on.
 CREATE OR REPLACE FUNCTION queen.configure_queue_v1(
     p_queue   TEXT,
     p_options JSONB,
@@ -30,22 +29,9 @@ CREATE OR REPLACE FUNCTION queen.configure_queue_v1(
 RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
-DECLARE
-    v_given JSONB := COALESCE(p_options, '{}');
-    v_queue queen.queues;
-    v_delay BOOLEAN;
 BEGIN
-    IF jsonb_typeof(v_given) = 'object' THEN
-        SELECT q.* INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue FOR NO KEY UPDATE;
-        v_delay := v_queue.retry_delay_active IS TRUE;
-        IF v_queue.retry_delay <> 1000 AND COALESCE(v_given ->> 'retryDelay', '1000') = '1000'
-           AND (v_given ? 'retryDelay' OR v_given -> '_merge' IS DISTINCT FROM 'true') THEN
-            v_delay := FALSE;
-        END IF;
-        v_given := jsonb_build_object('retryDelayActive', v_delay, 'maxSizeActive', v_queue.max_size_active IS TRUE) || v_given;
-    END IF;
-    RETURN queen.configure_queue_v3(p_queue, v_given, p_tenant, ARRAY[
-        'namespace', 'task', 'priority', 'leaseTime', 'retryLimit', 'retryDelay', 'maxSize', 'ttl', 'deadLetterQueue',
+    RETURN queen.configure_queue_v3(p_queue, CASE WHEN jsonb_typeof(p_options) = 'object' THEN p_options - 'retryDelay' - 'maxSize' ELSE p_options END, p_tenant, ARRAY[
+        'namespace', 'task', 'priority', 'leaseTime', 'retryLimit', 'deadLetterQueue',
         'dlqAfterMaxRetries', 'delayedProcessing', 'windowBuffer', 'retentionSeconds', 'completedRetentionSeconds',
         'retentionEnabled', 'encryptionEnabled', 'maxWaitTimeSeconds', 'minPopWaitTime', 'dedupWindowSeconds']);
 END
@@ -167,3 +153,12 @@ LANGUAGE sql STABLE
 AS $$
     SELECT c.r_done, c.r_leased, c.r_named, c.r_queue_mode, c.r_lease FROM queen.log_consumption_v1(ARRAY[p_pid]) AS c
 $$;
+
+-- Their last callers were the former bodies of the functions in 012_configure*.sql.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.queue_default_columns_v1(JSONB);
+DROP FUNCTION IF EXISTS queen.queue_options_with_flags_v1(JSONB);
+DROP FUNCTION IF EXISTS queen.queue_switched_off_v1(queen.queues, JSONB);
+DROP FUNCTION IF EXISTS queen.queue_switched_on_v1(queen.queues, queen.queues, TEXT[]);
+DROP FUNCTION IF EXISTS queen.sqs_options_v1(queen.queues);
+COMMIT;

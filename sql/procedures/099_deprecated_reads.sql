@@ -44,7 +44,7 @@ AS $$
     FROM queen.log_fetch_positions_v2(p_tenants, p_queues, p_partitions, p_offsets, TRUE) AS p
 $$;
 
--- log_fetch_v2 for brokers before generation 8, which would take a gap for damage.
+-- log_fetch_v3 for brokers before generation 8, which would take a gap for damage.
 CREATE OR REPLACE FUNCTION queen.log_fetch_v1(
     p_tenant UUID, p_queues TEXT[], p_partitions TEXT[], p_offsets BIGINT[], p_max_bytes BIGINT[], p_first INT, p_bytes BIGINT, p_memory BIGINT,
     p_segments INT)
@@ -52,7 +52,8 @@ RETURNS TABLE (r_ord INT, r_kind TEXT, r_start BIGINT, r_high BIGINT, r_bytes BI
                r_base BIGINT, r_end BIGINT, r_created_at TEXT, r_key_id TEXT, r_blob BYTEA)
 LANGUAGE sql STABLE
 AS $$
-    SELECT * FROM queen.log_fetch_v2(p_tenant, p_queues, p_partitions, p_offsets, p_max_bytes, p_first, p_bytes, p_memory, p_segments, TRUE)
+    SELECT f.r_ord, f.r_kind, f.r_start, f.r_high, f.r_bytes, f.r_base, f.r_end, f.r_created_at, f.r_key_id, f.r_blob
+    FROM queen.log_fetch_v3(p_tenant, p_queues, p_partitions, p_offsets, NULL, p_max_bytes, p_first, p_bytes, p_memory, p_segments, TRUE) AS f
 $$;
 
 -- The former name of log_status_ranges_v1.

@@ -44,3 +44,35 @@ BEGIN;
 DROP FUNCTION IF EXISTS queen.log_ack_decide_v2(UUID, TEXT, TEXT, BYTEA[], TEXT[], BIGINT[], INT8RANGE, BYTEA, BIGINT, BIGINT, BIGINT[], INTEGER[], TEXT[]);
 DROP FUNCTION IF EXISTS queen.log_ack_decide_v2(UUID, TEXT, TEXT, BYTEA[], TEXT[], BIGINT[], INT8RANGE, BYTEA, BIGINT, BIGINT, BIGINT[]);
 COMMIT;
+
+-- The form that reports no duplicates.
+CREATE OR REPLACE FUNCTION queen.log_push_delayed_v1(
+    p_tenant UUID, p_producer_sub TEXT, p_message_ids UUID[], p_queues TEXT[], p_partitions TEXT[], p_txns TEXT[],
+    p_payloads TEXT[], p_sealed BOOLEAN[], p_headers TEXT[], p_delays_ms BIGINT[], p_times TIMESTAMPTZ[])
+RETURNS VOID
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    PERFORM queen.log_push_delayed_v2(p_tenant, p_producer_sub, p_message_ids, p_queues, p_partitions, p_txns,
+        p_payloads, p_sealed, p_headers, p_delays_ms, p_times, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+END
+$$;
+
+-- The forms without partition ids.
+CREATE OR REPLACE FUNCTION queen.log_fetch_probe_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_offsets BIGINT[])
+RETURNS INT[]
+LANGUAGE sql STABLE
+AS $$
+    SELECT queen.log_fetch_probe_v2(p_tenants, p_queues, p_partitions, p_offsets, NULL)
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_fetch_v2(
+    p_tenant UUID, p_queues TEXT[], p_partitions TEXT[], p_offsets BIGINT[], p_max_bytes BIGINT[], p_first INT, p_bytes BIGINT, p_memory BIGINT,
+    p_segments INT, p_replays BOOLEAN)
+RETURNS TABLE (r_ord INT, r_kind TEXT, r_start BIGINT, r_high BIGINT, r_bytes BIGINT,
+               r_base BIGINT, r_end BIGINT, r_created_at TEXT, r_key_id TEXT, r_blob BYTEA)
+LANGUAGE sql STABLE
+AS $$
+    SELECT f.r_ord, f.r_kind, f.r_start, f.r_high, f.r_bytes, f.r_base, f.r_end, f.r_created_at, f.r_key_id, f.r_blob
+    FROM queen.log_fetch_v3(p_tenant, p_queues, p_partitions, p_offsets, NULL, p_max_bytes, p_first, p_bytes, p_memory, p_segments, p_replays) AS f
+$$;

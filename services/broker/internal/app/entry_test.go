@@ -118,7 +118,7 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 	must(f, func(c *entry.Call) (admin.Changed, error) { return f.admin.Resume(ctx, c, at, true) })
 	require.Equal(t, []string{`2`}, f.consume(at, wire.AckDLQ))
 	redriven := must(f, func(c *entry.Call) (settle.Redriven, error) {
-		return f.admin.Redrive(ctx, c, admin.Redrive{Redrive: wire.Redrive{Queue: at.Queue}})
+		return f.admin.Redrive(ctx, c, wire.Redrive{Queue: at.Queue})
 	})
 	require.EqualValues(t, 2, redriven.Replayed)
 	require.Equal(t, []string{`1{"a":"b"}`, `2`}, f.consume(at, ""))
@@ -203,7 +203,7 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 	deletes := func(c *entry.Call) error { return errorOf(f.admin.DeleteQueue(ctx, c, long)) }
 	purges := func(c *entry.Call) error { return errorOf(f.admin.Purge(ctx, c, "q", wire.Purge{})) }
 	redrives := func(c *entry.Call) error {
-		return errorOf(f.admin.Redrive(ctx, c, admin.Redrive{Redrive: wire.Redrive{Queue: "q"}}))
+		return errorOf(f.admin.Redrive(ctx, c, wire.Redrive{Queue: "q"}))
 	}
 	replays := func(c *entry.Call) error { return errorOf(f.admin.Replay(ctx, c, "x", admin.Destination{})) }
 	holdsPushes := func(c *entry.Call) error { return f.admin.SetPushMaintenance(ctx, c, true) }

@@ -149,7 +149,7 @@ func TestAckResponsesAreTheSameWithAndWithoutOptimizations(t *testing.T) {
 	var runs atomic.Int64
 	rapid.Check(t, func(t *rapid.T) {
 		queue := fmt.Sprint("q", runs.Add(1))
-		options := fmt.Sprintf(`{"dedupWindowSeconds":%d,"retryLimit":%d,"deadLetterQueue":%t,"dlqAfterMaxRetries":false}`,
+		options := fmt.Sprintf(`{"dedupWindowSeconds":%d,"retryLimit":%d,"retryDelay":0,"deadLetterQueue":%t,"dlqAfterMaxRetries":false}`,
 			choose(t, "window", 0, 3600), upTo(t, "retries", 3), rapid.Bool().Draw(t, "letters"))
 		for _, s := range sides {
 			s.batches = nil

@@ -204,7 +204,7 @@ func (c *Core) BuildPushes(spool Spool) {
 	router := &produce.Router{Fuser: c.Fuser, Forwarder: c.Forwarder, Announcer: c.Announcer}
 	deps := produce.Deps{
 		Fuser: router, Admission: c.Admission, Backlog: c.Backlog, IDs: c.IDs, Counters: c.Counters, Held: c.Modes.PushMaintenance, Meter: c.Meter("push"),
-		Stager: produce.Stager{DB: c.DB.DB, Settings: c.Settings, Held: c.Modes.PushMaintenance},
+		Stager: produce.Stager{DB: c.DB.DB, Store: c.Store, Reader: c.Reader, Dedup: c.Dedup, Settings: c.Settings, Held: c.Modes.PushMaintenance},
 	}
 	if spool.Wrap != nil {
 		deps.Fuser, deps.Held = spool.Wrap(router), nil

@@ -190,7 +190,7 @@ func TestPushesSurviveTheDeletionOfTheirQueue(t *testing.T) {
 func TestFailedMessagesEndAsDeadLetters(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
-	e.configure("q", `{"retryLimit":1,"leaseTime":60}`)
+	e.configure("q", `{"retryLimit":1,"retryDelay":0,"leaseTime":60}`)
 	e.queued(items("q", "a", "m", 3)...)
 
 	ms := e.popped("q")
@@ -250,7 +250,7 @@ func TestAckResults(t *testing.T) {
 	unknown.TransactionID = "ghost"
 	empty := unknown
 	empty.TransactionID = ""
-	rs := e.acked(ackOf(ms[0], store.QueueModeGroup, wire.AckCompleted), ackOf(ms[0], store.QueueModeGroup, wire.AckFailed), unknown, empty,
+	rs := e.acked(ackOf(ms[0], store.QueueModeGroup, wire.AckCompleted), ackOf(ms[1], store.QueueModeGroup, wire.AckFailed), unknown, empty,
 		ackOf(ms[2], store.QueueModeGroup, wire.AckCompleted), ackOf(ms[2], store.QueueModeGroup, wire.AckCompleted))
 	require.True(t, rs[0].Success && rs[0].Noop)
 	require.Contains(t, rs[1].Error, "already committed")

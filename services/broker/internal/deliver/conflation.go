@@ -116,7 +116,7 @@ func (p *popState) reportConflict(ctx context.Context) {
 	suppressed, ok := p.conflicts.Speak()
 	p.conflicts.mu.Unlock()
 	if ok {
-		p.Logger.WarnContext(ctx, "a pop's conflation parameter conflicts with the stored policy of its group; to change the policy, delete the group with its metadata",
+		p.Logger.WarnContext(ctx, "a pop's conflation parameter conflicts with the stored policy of its group; to change the policy, delete the group from this queue, which also resets its position",
 			slog.String(logging.KeyTenant, p.req.Tenant.String()), slog.String(logging.KeyQueue, p.req.Queue), slog.String(logging.KeyGroup, p.req.Query.Group),
 			slog.Bool(logging.KeyRequested, p.conflation.Asked), slog.Int(logging.KeyNotLogged, suppressed))
 	}

@@ -34,7 +34,7 @@ const (
 	retryTimeout = 2 * time.Second
 	// fetchEntryBytes and recordBytes are upper estimates of an entry and a record in a response, without
 	// their names, texts and payloads.
-	fetchEntryBytes = 160
+	fetchEntryBytes = 216
 	recordBytes     = 144
 )
 
@@ -181,11 +181,15 @@ func estimate(fetched []store.Fetched) (n int64) {
 
 // decodeEntry appends the records of an entry to r.records, and returns the rest of its result.
 func (r *read) decodeEntry(ctx context.Context, e *store.FetchEntry, f *store.Fetched, limit int) FetchEntry {
-	result := FetchEntry{FetchResult: wire.FetchResult{Queue: e.Queue, Partition: e.Partition, HasWatermarks: f.State != store.FetchUnknown, High: f.High, Start: f.Start}}
+	result := FetchEntry{FetchResult: wire.FetchResult{
+		Queue: e.Queue, Partition: e.Partition, PartitionID: f.PartitionID, HasWatermarks: f.State != store.FetchUnknown, High: f.High, Start: f.Start,
+	}}
 	var damage error
 	switch f.State {
 	case store.FetchUnknown:
 		result.Error, result.Detail = wire.CodeUnknownQueue, fmt.Sprintf("the queue %q does not exist", e.Queue)
+	case store.FetchReplaced:
+		result.Error, result.Detail = wire.CodePartitionReplaced, fmt.Sprintf("the partition %s was removed, so offsets start again; continue at %d", e.PartitionID.UUID, f.Start)
 	case store.FetchOutOfRange:
 		result.Error, result.Detail = wire.CodeOffsetOutOfRange, fmt.Sprintf("offset %d is not between logStartOffset %d and highWatermark %d", e.Offset, f.Start, f.High)
 	case store.FetchNoKey:

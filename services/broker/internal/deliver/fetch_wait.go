@@ -2,9 +2,9 @@ package deliver
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -49,7 +49,7 @@ func (ws *watches) join(tenant uuid.UUID, entries []store.FetchEntry) (found <-c
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, e := range entries {
-		w := ws.watchAt(store.FetchPosition{Tenant: tenant, Queue: e.Queue, Partition: e.Partition, Offset: e.Offset})
+		w := ws.watchAt(store.FetchPosition{Tenant: tenant, Queue: e.Queue, Partition: e.Partition, Offset: e.Offset, PartitionID: e.PartitionID})
 		if _, twice := w.fetches[fetch]; !twice {
 			w.fetches[fetch] = struct{}{}
 			joined = append(joined, w)
@@ -67,7 +67,8 @@ func (ws *watches) watchAt(p store.FetchPosition) *positionWatch {
 		return w
 	}
 	w = &positionWatch{position: p, fetches: map[chan struct{}]struct{}{}}
-	w.topic = signal.Topic{Tenant: p.Tenant, Queue: p.Queue, Partition: p.Partition, Class: classPrefix + strconv.FormatInt(p.Offset, 10)}
+	// The hub wakes one waiter of a class, so each watch has its own.
+	w.topic = signal.Topic{Tenant: p.Tenant, Queue: p.Queue, Partition: p.Partition, Class: fmt.Sprint(classPrefix, p.Offset, p.PartitionID)}
 	w.waiter = ws.hub.Register(w.topic, signal.SleeperFunc(func() { ws.announce(w) }))
 	ws.all[p] = w
 	ws.announce(w) // take makes the waiter idle

@@ -42,8 +42,11 @@ const (
 	CodeTimerHorizon     = "timer_horizon_exceeded"
 )
 
-// ErrNotStored means that a mode or a switch has changed on this broker only.
-var ErrNotStored = &Error{Kind: KindUnavailable, Text: "change was not stored"}
+// ErrNotStored rejects the change of a mode or a switch.
+var ErrNotStored = &Error{
+	Kind: KindUnavailable, Code: "switch_not_stored", Text: "the database did not confirm the change",
+	Detail: "every broker keeps to the stored state; repeat the request when the database is back",
+}
 
 // The reasons of a ResultError.
 var (

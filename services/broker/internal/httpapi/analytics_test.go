@@ -135,7 +135,7 @@ func TestAnalyticsQueriesBecomeFilters(t *testing.T) {
 		"analytics/partition-liveness":                                   asked("liveness", `{`+zeroTenant+`,"limit":20}`),
 		"analytics/partition-liveness?namespace=&limit=201":              asked("liveness", `{`+zeroTenant+`,"namespace":"","limit":200}`),
 		"status/analytics?interval=day&queue=q":                          asked("volume", `{`+zeroTenant+`,"queue":"q","interval":"day"}`),
-		"status/analytics?interval=fortnight":                            asked("volume", `{`+zeroTenant+`}`),
+		"status/analytics?interval=fortnight":                            `{"error":"interval must be one of hour, minute, day"}`,
 		"status/queues/a%2Fb?includePartitions=true":                     asked("detail", `"a/b"`),
 		"resources/queues/q/depth?group=g":                               asked("depth", `"q/g"`),
 		"resources/overview":                                             asked("overview", `null`),

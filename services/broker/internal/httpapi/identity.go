@@ -14,7 +14,7 @@ import (
 func (a *API) addAuthRoutes() {
 	a.Read(IdentityPath, entry.ReadPublic, a.me)
 	a.Read("/auth/login", entry.ReadPublic, a.login)
-	a.Handle(http.MethodPost, "/auth/logout", entry.ReadPublic, a.logout)
+	a.Add(http.MethodPost, "/auth/logout", entry.ReadPublic, a.logout)
 }
 
 // localName is the name of the only cluster and cell, and of the only user of a broker without

@@ -46,7 +46,7 @@ func TestBracesInPayloadsAreNotCountedAsItems(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	many := repeated("{}", 110_000)
-	for _, payload := range []string{`[` + many + `]`, `{"items":[` + many + `]}`, `"\"}]}` + many + `"`, `"\\","note":[` + many + `]`} {
+	for _, payload := range []string{`[` + many + `]`, `{"items":[` + many + `]}`, `"\"}]}` + many + `"`, `["\\",` + many + `]`} {
 		body := `{"items":[{"queue":"q","payload":` + payload + `}]}`
 		require.Equal(t, http.StatusCreated, b.send(body, false).status, "%.20s", payload)
 	}

@@ -94,7 +94,7 @@ const batch = "/api/v1/kv"
 func TestKeyBatchResultsKeepRequestOrder(t *testing.T) {
 	t.Parallel()
 	b, _ := setupKeys(t, limits.QuotaConfig{})
-	for _, form := range []string{`[%s]`, ` {"more":1,"operations":[%s]} `} {
+	for _, form := range []string{`[%s]`, ` {"operations":[%s]} `} {
 		got := b.members("POST", batch, fmt.Sprintf(form, `{"op":"get","ns":"n","key":"none"},
 			{"op":"incr","ns":"n","key":"c","delta":2,"forever":true},
 			{"op":"getMany","ns":"n","keys":["c","x"]}`), 200)
@@ -122,7 +122,7 @@ func TestSingleKeyRoutes(t *testing.T) {
 	t.Parallel()
 	b, _ := setupKeys(t, limits.QuotaConfig{})
 	const path = "/api/v1/kv/n1/orders/2024%2Fa%20b"
-	put := b.members("PUT", path, `{"value":{"a":[1]},"ttlSeconds":60,"ignored":true}`, 200)
+	put := b.members("PUT", path, `{"value":{"a":[1]},"ttlSeconds":60}`, 200)
 	require.Equal(t, "put", put["op"])
 	require.Equal(t, "orders/2024/a b", put["key"])
 	require.Equal(t, true, put["applied"])
@@ -283,7 +283,7 @@ func TestSwitchDisablesAndEnablesKeys(t *testing.T) {
 	require.Zero(t, faults.calls)
 	require.NotContains(t, b.log.String(), "request failed", "a disabled feature is not an error")
 	b.rejected("POST", batch, `7`, 400, "kv_bad_request", "kv_bad_body")
-	got = b.members("POST", path, `{"kv":true,"timersFire":false,"x":1}`, 200)
+	got = b.members("POST", path, `{"kv":true,"timersFire":false}`, 200)
 	require.Equal(t, true, got["kvEnabled"])
 	require.Equal(t, false, got["timersFireEnabled"])
 	require.Contains(t, mustBody(b, "GET", "/api/v1/kv/n/k", ""), `"found": false`)

@@ -52,7 +52,13 @@ func (a *API) push(c *Exchange) error {
 	case err != nil:
 		return err
 	default:
-		a.metrics.pushed.Add(int64(len(items)))
+		var pushed int64
+		for i := range results {
+			if s := results[i].Status; s == wire.StatusQueued || s == wire.StatusBuffered {
+				pushed++
+			}
+		}
+		a.metrics.pushed.Add(pushed)
 	}
 	return c.RespondIn(status, pushResultsSize(results), func(dst []byte) []byte { return appendPushResults(dst, results) })
 }

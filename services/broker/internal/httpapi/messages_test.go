@@ -39,7 +39,7 @@ func TestPopReturnsMessagesOr204(t *testing.T) {
 		require.Equal(t, 30*time.Second, req.Query.Timeout)
 		return []byte(`{"success":true}`), nil
 	}
-	b.want("GET", "/api/v1/pop?namespace=n&batch=5&futureParameter=1", "", http.StatusOK, `{"success":true}`)
+	b.want("GET", "/api/v1/pop?namespace=n&batch=5", "", http.StatusOK, `{"success":true}`)
 	b.want("GET", "/api/v1/pop", "", http.StatusBadRequest, `{"success":false,"error":"namespace or task is required","messages":[]}`)
 }
 
@@ -126,7 +126,7 @@ func TestExtendDefaultsToAMinute(t *testing.T) {
 		return wire.ExtendResult{LeaseID: lease, Renewed: 1, ExpiresAt: "2026-03-01T08:00:00.000123Z"}, nil
 	}
 	for body, want := range map[string]string{
-		``: "l/1 60", `not json`: "l/1 60", `{}`: "l/1 60", `[]`: "l/1 60", `{"seconds":"600"}`: "l/1 600", `{"seconds":5}`: "l/1 5",
+		``: "l/1 60", `{}`: "l/1 60", `{"seconds":"600"}`: "l/1 600", `{"seconds":5}`: "l/1 5",
 	} {
 		b.want("POST", "/api/v1/lease/l%2F1/extend", body, http.StatusOK, `{"leaseId":"l/1","success":true,"renewed":1,`+
 			`"newExpiresAt":"2026-03-01T08:00:00.000123Z","expiresAt":"2026-03-01T08:00:00.000123Z","lease_expires_at":"2026-03-01T08:00:00.000123Z"}`)

@@ -24,7 +24,7 @@ func TestMaintenanceOfPushes(t *testing.T) {
 	b := setup(t)
 	b.want("GET", maintenancePath, "", http.StatusOK, `{"maintenanceMode":false,"popMaintenanceMode":false,"bufferedMessages":0,"bufferHealthy":true,`+
 		`"bufferStats":{"pendingCount":0,"failedCount":0,"dbHealthy":true,`+noFiles+`}}`)
-	b.want("POST", maintenancePath, `{"enabled":true,"by":"me"}`, http.StatusOK, `{"maintenanceMode":true,"bufferedMessages":0,"bufferHealthy":true,`+
+	b.want("POST", maintenancePath, `{"enabled":true}`, http.StatusOK, `{"maintenanceMode":true,"bufferedMessages":0,"bufferHealthy":true,`+
 		`"message":"Maintenance mode ENABLED. All PUSHes routing to file buffer."}`)
 	require.True(t, b.modes.push.Load())
 	b.want("GET", "/api/v1/system/shared-state", "", http.StatusOK,
@@ -69,10 +69,9 @@ func TestModesAreReportedWithoutTheDatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.modes.err = errors.New("down")
-	b.want("POST", maintenancePath, `{"enabled":true}`, http.StatusServiceUnavailable, `{"maintenanceMode":true,"bufferedMessages":0,"bufferHealthy":false,`+
-		`"message":"Maintenance mode ENABLED. All PUSHes routing to file buffer.","error":"mode_not_stored",`+
-		`"detail":"the change could not be stored in the database: it holds on this broker only, and other brokers do not see it"}`)
-	b.want("GET", maintenancePath, "", http.StatusOK, `{"maintenanceMode":true,"popMaintenanceMode":false,"bufferedMessages":0,"bufferHealthy":false,`+
+	b.want("POST", maintenancePath, `{"enabled":true}`, http.StatusServiceUnavailable, `{"error":"the database did not confirm the change",`+
+		`"code":"switch_not_stored","detail":"every broker keeps to the stored state; repeat the request when the database is back"}`)
+	b.want("GET", maintenancePath, "", http.StatusOK, `{"maintenanceMode":false,"popMaintenanceMode":false,"bufferedMessages":0,"bufferHealthy":false,`+
 		`"bufferStats":{"pendingCount":0,"failedCount":0,"dbHealthy":false,`+noFiles+`}}`)
 }
 

@@ -143,7 +143,7 @@ func newMetrics(meter metric.Meter, memory *limits.Memory, server *listener.Serv
 	return m
 }
 
-// Pushed returns the number of messages in successful pushes since the start.
+// Pushed returns the number of messages that pushes have stored or spooled since the start.
 func (a *API) Pushed() int64 { return a.metrics.pushed.Load() }
 
 // Requests returns the number of requests since the start.

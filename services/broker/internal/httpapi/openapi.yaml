@@ -13,8 +13,8 @@ info:
       booleans may be strings. A `limit` above its maximum is lowered to it. The schemas give the documented forms.
     - A time is RFC 3339 (also with a blank for `T`, or without seconds, zone or time of day), an
       HTTP date, epoch seconds or milliseconds, `now`, or an age such as `5m ago`.
-    - An unknown name is a 400 if it is a likely typo, or if the call deletes, cancels, seeks or
-      replays. Any other is ignored, and reported in the response header `Queen-Warning`.
+    - An unknown name or word is a 400. Only a `GET` that changes nothing passes over an unknown
+      parameter, and reports it in the response header `Queen-Warning`.
     - Names in paths are percent-decoded once, after routing: a slash inside a name is
       sent as `%2F`.
     - Routes with GET also serve HEAD, except those that pop.
@@ -264,6 +264,7 @@ paths:
         An entry without records has reached the end only if its offset equals `highWatermark`. One that cannot be read has an `error`:
 
         - `UNKNOWN_TOPIC_OR_PARTITION`: the queue does not exist. Create it if you want to wait for its first message.
+        - `PARTITION_REPLACED`: the partition with the entry's `partitionId` was removed, and offsets start again. Continue at `logStartOffset`, with the `partitionId` of this result if it has one.
         - `OFFSET_OUT_OF_RANGE`: continue at `logStartOffset` or `highWatermark`.
         - `encryption_key_missing`, `segment_corrupt`: the message at the offset cannot be read. The records before it were returned.
 
@@ -302,7 +303,7 @@ paths:
       summary: Acknowledge one message
       description: |
         Moves the cursor of the group, so all earlier messages of the partition are acknowledged
-        too. A rejected acknowledgement is also a 200.
+        too. If one of those is then reported as not completed, it becomes a dead letter. A rejected acknowledgement is also a 200.
       tags: [messages]
       x-queen-access: read-write
       requestBody:
@@ -638,8 +639,8 @@ paths:
       operationId: streamCycle
       summary: Write state, push to sinks and acknowledge the source in one transaction
       description: |
-        An ack that is `completed` moves the cursor past the whole batch, whatever `count` says, unless `release_lease` is false. The lease then
-        stays until a later cycle ends it. With any other status, state and sink messages are committed and the batch is delivered again, without using a retry.
+        An ack that is `completed` moves the cursor to the message that it names, or else past the whole batch. The lease ends, unless `release_lease` is false.
+        With `retry`, state and sink messages are committed and the batch is delivered again. `failed` is the same for a cycle that writes nothing, and a 400 for any other. Neither uses a retry.
 
         A partial ack without an `offset` means the message that is `count` places after the cursor, if it has the `transactionId`, and otherwise
         the first unacknowledged one that has it. If it names no single message, the broker compares the request with the latest 64 of the lease.
@@ -685,13 +686,13 @@ paths:
       operationId: configure
       summary: Create a queue, or set its options
       description: |
-        Replaces all options, so an omitted option gets its default. With `mode: merge` an omitted
-        option keeps its value, and only `null` selects the default. Those of `/api/v1/queue-defaults` come before
-        the built-in ones. Options may be given next to `queue` if there is no `options` object.
+        Replaces all options, so an omitted option gets its default. But an omission never starts or shortens a retention, and ends no protection: an existing
+        queue keeps `partitionIdleSeconds`, halting, `maxSize`, `maxDeliveries`, dead letters and a longer dedup window.
+        With `mode: merge` every omitted option keeps its value. In both modes `null` selects the default. Those of `/api/v1/queue-defaults` come before
+        the built-in ones. Options may be given next to `queue` if there is no `options` object. An unknown member or option is a 400.
 
-        An omitted option can switch off halting, a limit or retention. The response then has a warning and `switchedOff`, and the
-        broker logs it; to avoid both, send the default or `null`. Options without effect get a warning too: `priority`, `ttl`, an inactive
-        `retryDelay` or `maxSize`, and a retention time without `retentionEnabled`. Other brokers see a change with the next hint, or within 30 seconds.
+        An option that has no effect beside the others gets a warning, such as a retention time without `retentionEnabled`.
+        Other brokers see a change with the next hint, or within 30 seconds.
 
         A broker without a key rejects switching `encryptionEnabled` on. This call never switches it off, also not in a new queue whose defaults
         have it: `false` and `null` get a warning.
@@ -1014,7 +1015,8 @@ paths:
       summary: Make a queue an SQS queue, or replace its attributes and tags
       description: |
         It creates or adopts the queue as CreateQueue does, also on a broker without the SQS port. An omitted attribute
-        returns to its default, except `MessageRetentionPeriod` and the `DelaySeconds` of a FIFO queue.
+        returns to its default, except `MessageRetentionPeriod`, `RedrivePolicy`, `RedriveAllowPolicy`, and a FIFO queue's `DelaySeconds`,
+        `ContentBasedDeduplication` and `DeduplicationScope`. `null` or `""` returns any attribute to its default.
       tags: [queues]
       x-queen-access: read-write
       requestBody:
@@ -1376,8 +1378,8 @@ paths:
         "503": {$ref: '#/components/responses/Unavailable'}
     delete:
       operationId: deleteGroup
-      summary: Delete a group
-      description: Its webhooks are deleted too. The next pop of the group starts it afresh. An unknown group is not an error.
+      summary: Delete a group from all queues
+      description: Its webhooks are deleted too. In each queue, a consumer that still runs then gets the stored messages again. An unknown group is not an error.
       tags: [consumer groups]
       x-queen-access: admin
       parameters:
@@ -2169,11 +2171,11 @@ paths:
       summary: Replay the dead letters of a queue
       description: |
         Replays those that match the filters, oldest first and in offset order within a partition.
-        Without `onlyGroup`, every group receives them, and a message that several groups gave up is replayed once. Each
+        Each goes to the group that gave it up, and the groups take turns. If all groups receive them, a message that several groups gave up is replayed once. Each
         batch is stored in the transaction that deletes its dead letters, so repeat a call that failed.
 
         Repeat the call until `remaining` is 0. Each call counts all matches, so give a large backlog a large `limit`. Concurrent calls
-        neither lose nor duplicate a message, and the dedup window and `maxSize` do not apply. With `onlyGroup`, which excludes `toQueue`, the groups take turns.
+        neither lose nor duplicate a message, and the dedup window and `maxSize` do not apply.
       tags: [dead letters]
       x-queen-access: read-write
       requestBody:
@@ -2250,7 +2252,7 @@ paths:
         Atomically appends it to a partition as a new message with the transaction id `dlq:<id>`
         and deletes the dead letter. Dead letters of timers cannot be replayed.
 
-        If the outcome is unknown, the call is safe to repeat. In a group that conflates, a replay with `onlyGroup` comes after the newest
+        If the outcome is unknown, the call is safe to repeat. In a group that conflates, a replay for that group alone comes after the newest
         pending push, and any other supersedes the pushes before it.
       tags: [dead letters]
       x-queen-access: read-write
@@ -2821,6 +2823,7 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/StatsRefreshed'}
+        "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
@@ -3847,7 +3850,7 @@ paths:
       description: |
         Stores all messages or none, in the memory of one broker. Creates the queue if necessary.
 
-        A 503 has one of these codes. `ephemeral_unavailable`: the broker's memory is full. `owner_moved`: the brokers disagreed about the owner for a
+        A 503 has one of these codes. `ephemeral_unavailable`: the broker's memory is full, or another broker runs outside its mesh. `owner_moved`: the brokers disagreed about the owner for a
         second, and nothing was done. `ephemeral_forward_failed`: the owner did not respond, so a push that is sent again can be a duplicate.
         `ephemeral_disabled`: the switch is off.
       tags: [ephemeral]
@@ -3941,7 +3944,7 @@ paths:
                     required: [id]
                     properties:
                       id: {type: string, minLength: 1}
-                      status: {type: string, enum: [completed, failed, retry, success, acked, ok], default: completed, description: 'Any other word counts as `failed`, with a warning.'}
+                      status: {type: string, enum: [completed, failed, retry, success, acked, ok], default: completed}
                       error: {description: Accepted and ignored.}
       responses:
         "200":
@@ -4141,13 +4144,7 @@ paths:
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503":
-          description: The change could not be stored, and holds on this broker only.
-          headers:
-            Retry-After: {$ref: '#/components/headers/RetryAfter'}
-          content:
-            application/json:
-              schema: {anyOf: [{$ref: '#/components/schemas/EphemeralStatus'}, {$ref: '#/components/schemas/NotAdmitted'}]}
+        "503": {$ref: '#/components/responses/SwitchNotStored'}
 
   /api/v1/system/tenants:
     get:
@@ -4621,7 +4618,7 @@ paths:
         | `database` | It is unreachable, its disk is full, commits wait for a standby, or row-level security hides rows. | A table has row-level security. |
         | `max-size` | A queue rejects pushes. | |
         | `groups` | A partition is halted, or its lease keeps expiring. | A group is paused, or it or an unread queue lags. |
-        | `webhooks` | No broker runs one. | One with pending messages keeps failing. |
+        | `webhooks` | No broker runs one. | One with pending messages keeps failing, or cannot store its acks. |
         | `dead-letters` | | A queue has some. |
         | `retention` | | A queue without retention is large, or messages are kept past theirs. |
         | `staging`, `timers`, `schedules` | Work is overdue, as without a sweeper. | A timer or schedule is stuck. |
@@ -4629,7 +4626,7 @@ paths:
         | `maintenance` | A maintenance mode is on. | |
         | `switches` | | Keys, timers or ephemeral queues are switched off. |
         | `spool` | | It holds messages, or could not take some. |
-        | `postgres` | | A session is blocked or idle in a transaction, a query has run for 15 minutes, or a table has 100,000 dead rows and more than live ones. |
+        | `postgres` | | A session is blocked or idle in a transaction, a backup holds its snapshot, another transaction has lasted for 15 minutes, or a table has 100,000 dead rows and more than live ones. |
         | `metrics` | An encryption key is missing, or new logins fail. | The spool could not drain a file, or commits bypass the named standbys. |
         | `tenants` | A split is unfinished, or the default tenant is suspended. | A suspension is incomplete. |
 
@@ -4979,13 +4976,13 @@ components:
       in: query
       description: |
         Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
-        `earliest`, `from_beginning` and, with a warning, any other word start with the oldest message. The default is the
-        broker's `DEFAULT_SUBSCRIPTION_MODE`.
+        `earliest` and `from_beginning` start with the oldest message. The default is the broker's
+        `DEFAULT_SUBSCRIPTION_MODE`. The default group always starts with the oldest, so `new` needs a `consumerGroup`.
       schema: {type: string, enum: [all, new, earliest, from_beginning, new-only, latest]}
     subscriptionFrom:
       name: subscriptionFrom
       in: query
-      description: '`now`, or the time at which a new group starts. It takes precedence over the mode. An invalid value is a 400.'
+      description: '`now`, or the time at which a new group starts. It takes precedence over the mode, and needs a `consumerGroup`.'
       schema: {type: string, examples: [now, "2026-03-01T08:00:00Z"]}
     conflation:
       name: conflation
@@ -5130,7 +5127,7 @@ components:
           schema: {$ref: '#/components/schemas/Error'}
     EphemeralUnavailable:
       description: |
-        Ephemeral queues are switched off (`ephemeral_disabled`), memory or the database is missing (`ephemeral_unavailable`),
+        Ephemeral queues are switched off (`ephemeral_disabled`), memory or the database is missing, or another broker runs outside the mesh (`ephemeral_unavailable`),
         the queue is moving (`owner_moved`), or its owner did not respond (`ephemeral_forward_failed`).
       headers:
         Retry-After: {$ref: '#/components/headers/RetryAfter'}
@@ -5148,7 +5145,7 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/AtAddress'}
     GroupDeleted:
-      description: With `onlyGroup`, the group of the dead letter no longer reads the queue (code `group_deleted`). The dead letter stays.
+      description: The replay is for the group of the dead letter, which does not read the destination (code `group_deleted`). The dead letter stays.
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
@@ -5274,17 +5271,12 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/Refusal'}
     SwitchNotStored:
-      description: The change could not be stored in the database and applies to this broker only.
+      description: The database did not confirm the change (code `switch_not_stored`). No broker applies a change that is not stored, so repeat the request.
       headers:
         Retry-After: {$ref: '#/components/headers/RetryAfter'}
       content:
         application/json:
-          schema:
-            anyOf:
-              - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/SwitchesSet'}]
-              - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/MaintenanceSet'}]
-              - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/PopMaintenance'}]
-              - {$ref: '#/components/schemas/NotAdmitted'}
+          schema: {$ref: '#/components/schemas/Error'}
     KeyWritten:
       description: The result, or the failed precondition of a required write.
       content:
@@ -5503,9 +5495,9 @@ components:
           description: Absent or null in an idle flush, which needs no lease.
           properties:
             leaseId: {type: string}
-            status: {$ref: '#/components/schemas/AckStatus', description: 'A status other than `completed`, the default, or its synonyms releases the lease without completing a message. State and sink messages are still committed.'}
+            status: {$ref: '#/components/schemas/AckStatus', description: 'A status other than `completed`, the default, or its synonyms releases the lease without completing a message. With `retry`, state and sink messages are still committed. With `failed` there must be none, and `dlq` is not allowed.'}
             count: {type: integer, description: The default is 0.}
-            transactionId: {type: string, description: Of the last message acknowledged. In a partial ack it takes precedence over `count` and detects a repeated request.}
+            transactionId: {type: string, description: "Of the last message acknowledged, or of the one that failed. In a partial ack it takes precedence over `count` and detects a repeated request."}
             offset: {type: integer, minimum: 0, description: The offset of the last message acknowledged. It tells a partial ack which message is meant if several have the same id.}
     StreamCycle:
       type: object
@@ -5546,7 +5538,7 @@ components:
             success: {const: true}
             count: {type: integer}
             lease_released: {type: boolean}
-            dlq: {const: false}
+            dlq: {type: boolean, description: 'The failure came after the ack of a later message, so its message is a dead letter.'}
     Forbidden:
       type: object
       required: [error, detail]
@@ -5702,9 +5694,7 @@ components:
         grantedTenants: {type: integer, minimum: 0}
         requireGrant: {type: boolean}
         epoch: {type: string, description: 'Changes with every start of the broker.'}
-        mirrored: {type: boolean, description: 'After a change, whether it was stored.'}
-        error: {type: string}
-        detail: {type: string}
+        mirrored: {const: true, description: Present after a change.}
     NoLabels:
       type: object
       required: [success, error, messages]
@@ -5781,6 +5771,7 @@ components:
           description: A second message with this id within the queue's dedup window is a duplicate. Generated if omitted.
         payload: {$ref: '#/components/schemas/AnyJSON'}
         headers: {$ref: '#/components/schemas/SentHeaders'}
+        traceId: {type: [string, "null"], format: uuid, description: Delivered with the message. A delayed item cannot have one.}
         delayMs:
           type: [number, "null"]
           minimum: 0
@@ -5870,7 +5861,7 @@ components:
         id: {type: string, format: uuid}
         transactionId: {type: string, description: Acknowledge with this.}
         offset: {type: integer, minimum: 0, description: Position in the partition. An ack may carry it.}
-        traceId: {type: [string, "null"], format: uuid, description: Set by a push in a transaction.}
+        traceId: {type: [string, "null"], format: uuid, description: As it was pushed.}
         data: {$ref: '#/components/schemas/AnyJSON'}
         replayOf: {$ref: '#/components/schemas/ReplayOf'}
         headers: {$ref: '#/components/schemas/Headers'}
@@ -5924,7 +5915,7 @@ components:
       description: |
         `completed` (or `success`, `acked`, `ok`) is the default and completes the message, `retry` delivers it again, `dlq`
         dead-letters it, and `failed` uses one of its retries. `unprocessable` halts the partition at once in a
-        queue that halts, and is `dlq` in any other. Any other word counts as `failed`, with a warning.
+        queue that halts, and is `dlq` in any other. An ack that has an `error` needs a status.
     AckCode:
       type: string
       enum: [lease_lost, already_committed, consumer_not_found, invalid_partition_id, unknown_message, invalid_offset, partition_halted,
@@ -5942,7 +5933,7 @@ components:
         - `partition_halted`: the partition is halted at or before the message.
         - `message_given_up`: this or an earlier message has been given up, and is about to become a dead letter.
         - `message_unreadable`: the message cannot become a dead letter, because its segment is damaged or deleted.
-        - `not_leased`: in a transaction or a cycle, the message is not in a leased batch.
+        - `not_leased`: the group has not received the message or, in a transaction or a cycle, it is not in a leased batch.
         - `after_failure`: in a transaction, the message follows one that is not completed.
         - `unavailable`: the database failed, the broker is overloaded, or the tenant is suspended. The ack may have taken effect.
     AckRequest:
@@ -6140,22 +6131,19 @@ components:
       # Generated from pkg/wire/queue_options.yaml: schemas. DO NOT EDIT.
       properties:
         leaseTime: {type: [integer, "null"], format: int32, description: "How long a consumer has to acknowledge a message. In whole seconds. The built-in default is 300."}
-        retryLimit: {type: [integer, "null"], format: int32, description: "How often a message is redelivered after failed, per group. The next failure gives it up. The built-in default is 3."}
-        retryDelay: {type: [integer, "null"], format: int32, description: "How long the partition waits after a failed ack, if retryDelayActive is true. In whole milliseconds. The built-in default is 1000."}
-        retryDelayActive: {type: [boolean, "null"], description: "Turns retryDelay on. If you omit it, a retryDelay other than 1000 sets it. The built-in default is false."}
-        retryBackoff: {type: [number, "null"], minimum: 1, maximum: 2147483647, description: "Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter. The built-in default is 1."}
+        retryLimit: {type: [integer, "null"], format: int32, description: "How often a message is redelivered after failed, per group. The next failure gives it up. The built-in default is 10."}
+        retryDelay: {type: [integer, "null"], format: int32, description: "How long the partition waits after a failed ack. 0 means not at all. In whole milliseconds. The built-in default is 2000."}
+        retryBackoff: {type: [number, "null"], minimum: 1, maximum: 2147483647, description: "Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter. The built-in default is 2."}
         retryMaxDelay: {type: [integer, "null"], format: int32, description: "The longest retry delay. It also limits the first one. In whole milliseconds. The built-in default is 300000."}
         maxDeliveries: {type: [integer, "null"], format: int32, description: "How many leases may expire on one message before it is given up. 0 means no limit. The built-in default is 0."}
         onExhausted: {type: [string, "null"], enum: [dlq, halt, null], description: "What happens to a message that is given up: dlq dead-letters it, and halt halts its partition for the group. The built-in default is dlq."}
         maxSize: {type: [integer, "null"], format: int32, description: "With this many messages pending, pushes are rejected with 429. The limit is soft, and 0 means none. The built-in default is 0."}
-        maxSizeActive: {type: [boolean, "null"], description: "false keeps maxSize from taking effect. Responses have it only then. The built-in default is true."}
-        ttl: {type: [integer, "null"], format: int32, description: "Has no effect. Use retentionSeconds or maxWaitTimeSeconds instead. In whole seconds. The built-in default is 3600."}
         delayedProcessing: {type: [integer, "null"], format: int32, description: "Hides every message for this long after its push. For a delay per message, use a timer. In whole seconds. The built-in default is 0."}
         windowBuffer: {type: [integer, "null"], format: int32, description: "Holds a partition back until its oldest unconsumed message is this old, so that a burst arrives as one batch. In whole seconds. The built-in default is 0."}
         retentionSeconds: {type: [integer, "null"], format: int32, description: "Deletes messages older than this, whether or not they were consumed. 0 means never. In whole seconds. The built-in default is 0."}
         completedRetentionSeconds: {type: [integer, "null"], format: int32, description: "Deletes messages older than this that every group has consumed. The age counts from the push. 0 means never. In whole seconds. The built-in default is 0."}
         maxWaitTimeSeconds: {type: [integer, "null"], format: int32, description: "Deletes messages older than this within seconds, consumed or not, and regardless of retentionEnabled. They do not become dead letters. 0 means never. In whole seconds. The built-in default is 0."}
-        priority: {type: [integer, "null"], format: int32, description: "Has no effect and may be negative. Use fairnessWeights or separate queues instead. The built-in default is 0."}
+        priority: {type: [integer, "null"], format: int32, description: "A pop by namespace or task takes from the queues with the highest priority first. The built-in default is 0."}
         minPopWaitTime: {type: [integer, "null"], format: int32, minimum: 0, maximum: 60000, description: "Lets a pop that finds fewer than batch messages wait this long for more. It applies to pops of a whole queue with wait=true and a batch above 1. It is clamped to between 0 and one minute. In whole milliseconds. The built-in default is 0."}
         dedupWindowSeconds: {type: [integer, "null"], format: int32, description: "How long a transaction id is rejected as a duplicate. 0 or less turns that off. In whole seconds. The built-in default is 3600."}
         deadLetterQueue: {type: [boolean, "null"], description: "If both this and dlqAfterMaxRetries are false, a message with no retry left is dropped instead of dead-lettered. An ack with dlq always dead-letters. The built-in default is true."}
@@ -6167,21 +6155,21 @@ components:
         partitionIdleSeconds: {type: [integer, "null"], format: int32, description: "Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds. The built-in default is 0."}
         fairnessSeparator: {type: [string, "null"], maxLength: 255, description: "Divides the partitions into shares that take turns, by the text of their names before this one, such as /. Empty turns that off. The built-in default is empty."}
         fairnessWeights: {type: [object, "null"], maxProperties: 1000, additionalProperties: {type: integer, minimum: 1, maximum: 1000}, description: "How many messages each of these shares gets for one of any other share. It needs fairnessSeparator. The built-in default is {}."}
+        ttl: {type: [integer, "null"], format: int32, deprecated: true, description: "Is not stored. Any value but 0 and 3600 is rejected, unless the request's maxWaitTimeSeconds or retentionSeconds deletes messages by that age."}
+        retryDelayActive: {type: [boolean, "null"], deprecated: true, description: "false sets retryDelay to 0."}
+        maxSizeActive: {type: [boolean, "null"], deprecated: true, description: "false sets maxSize to 0."}
     QueueOptions:
       type: object
-      required: [leaseTime, retryLimit, retryDelay, retryDelayActive, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize, ttl, delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds, deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled, partitionIdleSeconds, fairnessSeparator, fairnessWeights]
+      required: [leaseTime, retryLimit, retryDelay, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize, delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds, deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled, partitionIdleSeconds, fairnessSeparator, fairnessWeights]
       properties:
         leaseTime: {type: integer}
         retryLimit: {type: integer}
         retryDelay: {type: integer}
-        retryDelayActive: {type: boolean}
         retryBackoff: {type: number, minimum: 1}
         retryMaxDelay: {type: integer, minimum: 0}
         maxDeliveries: {type: integer, minimum: 0}
         onExhausted: {type: string, enum: [dlq, halt]}
         maxSize: {type: integer}
-        maxSizeActive: {type: boolean}
-        ttl: {type: integer}
         delayedProcessing: {type: integer}
         windowBuffer: {type: integer}
         retentionSeconds: {type: integer}
@@ -6197,6 +6185,8 @@ components:
         partitionIdleSeconds: {type: integer, minimum: 0}
         fairnessSeparator: {type: string}
         fairnessWeights: {type: object, additionalProperties: {type: integer}}
+        ttl: {type: integer, deprecated: true, description: "Only in the response to a request that has it."}
+        retryDelayActive: {type: boolean, deprecated: true, description: "True in a read if there is a retryDelay. Older libraries need it."}
       # End of generated lines.
     LabelledQueueOptions:
       allOf:
@@ -6219,15 +6209,9 @@ components:
         task: {type: string}
         storage: {const: segments}
         options: {$ref: '#/components/schemas/QueueOptions'}
-        switchedOff:
-          $ref: '#/components/schemas/QueueOptionsRequest'
-          description: The previous values of the options for halting, limits and retention that the request switched off by omitting them.
-        switchedOn:
-          $ref: '#/components/schemas/QueueOptionsRequest'
-          description: The retention periods that now delete messages of an existing queue sooner, because the tenant's defaults apply to omitted options.
         warnings:
           type: array
-          description: The options in `switchedOff` and `switchedOn`, and those that were accepted and have no effect.
+          description: The options that were accepted and have no effect.
           items: {$ref: '#/components/schemas/OptionWarning'}
     EncryptionEnded:
       type: object
@@ -6545,6 +6529,7 @@ components:
               queue: {type: string, minLength: 1, maxLength: 255}
               partition: {type: [string, "null"], description: The default is `Default`.}
               offset: {type: integer, format: int64, minimum: 0, description: The first offset to read.}
+              partitionId: {type: [string, "null"], format: uuid, description: 'The partition that the offset belongs to: the `partitionId` of an earlier result, or the `id` from `/api/v1/partitions/changed`. Store it with the offset.'}
               maxBytes:
                 type: [integer, "null"]
                 minimum: 0
@@ -6565,7 +6550,8 @@ components:
         records: {type: array, items: {$ref: '#/components/schemas/FetchedRecord'}, description: 'In order from the requested offset, without the replays for one group. Empty with an error.'}
         highWatermark: {type: integer, format: int64, minimum: 0, description: 'The next offset to be written, or the first of the replays for one group that end the partition. Absent for an unknown queue.'}
         logStartOffset: {type: integer, format: int64, minimum: 0, description: The lowest offset that can be read. Absent for an unknown queue.}
-        error: {type: string, enum: [UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE, segment_corrupt, encryption_key_missing]}
+        partitionId: {type: string, format: uuid, description: Absent while the partition does not exist. A partition that is removed and created again gets another id.}
+        error: {type: string, enum: [UNKNOWN_TOPIC_OR_PARTITION, PARTITION_REPLACED, OFFSET_OUT_OF_RANGE, segment_corrupt, encryption_key_missing]}
         detail: {type: string, description: The cause of the error in words.}
     FetchedRecord:
       type: object
@@ -6878,9 +6864,8 @@ components:
                 leaseTime: {type: integer}
                 retryLimit: {type: integer}
                 retryDelay: {type: integer}
-                ttl: {type: integer}
+                ttl: {type: integer, deprecated: true, description: Has no meaning.}
                 maxQueueSize: {type: integer}
-                retryDelayActive: {type: boolean}
                 retryBackoff: {type: number}
                 retryMaxDelay: {type: integer}
                 maxDeliveries: {type: integer}
@@ -7441,7 +7426,7 @@ components:
     SeekRequest:
       type: object
       properties:
-        toEnd: {type: [boolean, "null"], description: Takes precedence over a timestamp. Any other two targets are an error.}
+        toEnd: {type: [boolean, "null"], description: Two targets are an error.}
         toStart: {type: [boolean, "null"], description: Goes to the first retained message.}
         offset:
           type: [integer, "null"]
@@ -7658,8 +7643,11 @@ components:
     OnlyGroup:
       type: boolean
       description: |
-        Only the group of the dead letter receives the replay, in the same queue and partition. Other groups, SQS consumers
-        and fetches neither get it nor count it. A message from `queen.send` or a schedule has reached no group, and goes to all.
+        With `true`, only the group of the dead letter receives the replay. Other groups, SQS consumers and fetches neither get it nor
+        count it. With `false`, all groups of the destination receive it, including those that have handled the original.
+
+        The default is `true`. For another queue it is `false`, unless the groups that failed are named and all read that queue, or another named group reads both.
+        A message from `queen.send` or a schedule has reached no group, and always goes to all.
     ReplayOf:
       type: object
       description: In a replayed dead letter, the message that it repeats. After several replays, that is the first.
@@ -7675,7 +7663,7 @@ components:
         queue: {type: string}
         toQueue: {type: string}
         dryRun: {type: boolean}
-        onlyGroup: {type: boolean, const: true, description: Present if the request had it.}
+        onlyGroup: {type: boolean, const: true, description: Present if each message is for the group that gave it up.}
         limit: {type: integer, minimum: 1, description: The limit that was applied.}
         replayed: {type: integer, minimum: 0, description: Messages that this call replayed.}
         remaining: {type: integer, minimum: 0, description: Matching messages that a further call can replay.}
@@ -7688,7 +7676,7 @@ components:
             timers: {type: integer, minimum: 0}
             keyMissing: {type: integer, minimum: 0, description: The broker lacks their encryption key.}
             unreadable: {type: integer, minimum: 0, description: Damaged or too large. A dry run does not detect these.}
-            groupDeleted: {type: integer, minimum: 1, description: 'With `onlyGroup`, their group no longer reads the queue. Absent if there are none.'}
+            groupDeleted: {type: integer, minimum: 1, description: 'They are for their own group, which does not read the destination. Absent if there are none.'}
     Purged:
       type: object
       required: [success, queue, partition, dryRun, deleted]
@@ -7944,9 +7932,8 @@ components:
             leaseTime: {type: [integer, "null"]}
             retryLimit: {type: [integer, "null"]}
             priority: {type: [integer, "null"]}
-            ttl: {type: [integer, "null"]}
+            ttl: {type: [integer, "null"], deprecated: true, description: Has no meaning.}
             retryDelay: {type: [integer, "null"]}
-            retryDelayActive: {type: boolean}
             retryBackoff: {type: number}
             retryMaxDelay: {type: integer}
             maxDeliveries: {type: integer}
@@ -8061,7 +8048,7 @@ components:
         ttlSeconds: {type: integer, minimum: 1}
         forever: {const: true}
         expect: {type: integer, minimum: 0, description: Version that the key must have; 0 for no key.}
-        required: {type: boolean, description: Rolls back the whole request unless this operation is applied. The default is false.}
+        required: {type: boolean, description: 'Rolls back the whole request unless this operation is applied. The default is true for a write that can be refused in a transaction with acks, pushes or timers, and otherwise false.'}
         delta: {type: number}
         min: {type: number}
         max: {type: number}
@@ -8305,7 +8292,7 @@ components:
     SQSDefinition:
       type: object
       properties:
-        attributes: {type: object, additionalProperties: {type: string}, description: The names and values of Amazon's SetQueueAttributes.}
+        attributes: {type: object, additionalProperties: {type: [string, "null"]}, description: The names and values of Amazon's SetQueueAttributes. Only a request has null.}
         tags: {type: object, maxProperties: 50, additionalProperties: {type: string}}
     WebhookRequest:
       type: object
@@ -8327,7 +8314,7 @@ components:
           oneOf:
             - {type: [object, "null"], maxProperties: 32, additionalProperties: {type: [string, "null"]}}
             - {type: array, maxItems: 32, items: {type: string}}
-        subscriptionMode: {type: [string, "null"], enum: [new, all, null], description: Where a new group starts. The default is `new`.}
+        subscriptionMode: {type: [string, "null"], enum: [new, all, null], description: 'Where a new group starts. It is required if the queue has stored messages, also delayed ones (400, code `webhook_start_required`). Otherwise the default is `all`. An existing group keeps its position.'}
         timeoutMs: {type: [integer, "null"], minimum: 1, maximum: 900000, description: The time limit of a whole request. The default is 30000.}
         concurrency: {type: [integer, "null"], minimum: 1, maximum: 1000, description: 'The most requests under way, each for another partition. The default is 16.'}
         ratePerSecond: {type: [number, "null"], minimum: 0.0001, maximum: 1000000, description: 'The most requests begun in a second, retries included. The default is no limit.'}
@@ -8372,7 +8359,7 @@ components:
           enum: [paused, unassigned, failing, active]
           description: |
             The first that applies. `paused` if the group is, by a user or by a 410; `unassigned` if no broker runs
-            the webhook; `failing` if its last attempt failed.
+            the webhook; `failing` if its last attempt failed, or while its acks fail.
         broker: {type: [string, "null"], description: The broker that runs it.}
         inFlight: {type: integer, minimum: 0, description: Requests under way.}
         throttled: {type: boolean, description: 'Whether it sends only one request a second, because the endpoint seemed down or overloaded for 10 partitions in a row.'}
@@ -8385,7 +8372,7 @@ components:
         recentErrors: {type: array, maxItems: 10, items: {$ref: '#/components/schemas/WebhookError'}, description: Newest first.}
     WebhookError:
       type: object
-      description: '`partition`, `offset` and `attempt` are null for an error outside a request, such as a failed pop.'
+      description: '`partition`, `offset` and `attempt` are null for an error outside a request, such as a failed pop or ack.'
       required: [at, error, status, partition, offset, attempt]
       properties:
         at: {type: string, format: date-time}
@@ -8448,7 +8435,7 @@ components:
         - type: object
           required: [mirrored]
           properties:
-            mirrored: {type: boolean, description: The change was stored. Otherwise other processes do not see it.}
+            mirrored: {const: true, description: The change was stored.}
     Enabled:
       type: object
       required: [enabled]
@@ -8484,7 +8471,7 @@ components:
       properties:
         maintenanceMode: {type: boolean}
         bufferedMessages: {type: integer, minimum: 0}
-        bufferHealthy: {type: boolean, description: Whether the flag was stored. Otherwise it applies to this broker only.}
+        bufferHealthy: {const: true, description: The change was stored.}
         message: {type: string}
     PopMaintenance:
       type: object

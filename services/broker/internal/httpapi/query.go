@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -58,14 +59,19 @@ const (
 // their values and then checks p.Err.
 type QueryHandler func(c *Exchange, p *wire.Fields) error
 
-// WithQuery reads the parameters for h, and reports the warnings with the response.
+// WithQuery reads the parameters for h. It rejects an unknown one, except that a request which only reads gets a warning.
 func WithQuery(names *wire.Names, h QueryHandler) Handler {
+	lenient := names.Lenient()
 	return func(c *Exchange) error {
 		values, err := c.Query()
 		if err != nil {
 			return err
 		}
-		p := wire.ReadQuery(values, names)
+		known := names
+		if method := c.Request().Method; method == http.MethodGet || method == http.MethodHead {
+			known = lenient
+		}
+		p := wire.ReadQuery(values, known)
 		if err := p.Err(); err != nil {
 			return err
 		}
@@ -78,29 +84,17 @@ func WithQuery(names *wire.Names, h QueryHandler) Handler {
 	}
 }
 
-var (
-	noNames       = wire.NewNames()
-	strictlyEmpty = noNames.Strict()
-)
+var noNames = wire.NewNames()
 
-// ignoringQuery serves a route without parameters, and reports those that were sent.
-func ignoringQuery(h Handler) Handler {
+// RejectingQuery serves a route that has no parameters.
+func RejectingQuery(h Handler) Handler {
+	check := WithQuery(noNames, func(c *Exchange, _ *wire.Fields) error { return h(c) })
 	return func(c *Exchange) error {
 		if c.Request().URL.RawQuery == "" {
 			return h(c)
 		}
-		if values, err := c.Query(); err != nil {
-			c.Warn(wire.Warnings{"the query is malformed and is ignored"})
-		} else {
-			c.Warn(wire.ReadQuery(values, noNames).Warnings())
-		}
-		return h(c)
+		return check(c)
 	}
-}
-
-// RejectingQuery serves a route that deletes, seeks or replays. It rejects any parameter.
-func RejectingQuery(h Handler) Handler {
-	return WithQuery(strictlyEmpty, func(c *Exchange, _ *wire.Fields) error { return h(c) })
 }
 
 // PageToken reads the parameter after, the position where a page starts. It cannot be combined with

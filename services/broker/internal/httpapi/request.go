@@ -51,7 +51,7 @@ func NoBody(c *Exchange) error {
 	if c.Request().ContentLength == 0 {
 		return nil
 	}
-	_, err := ParseStrict(c, func(body []byte) (any, error) { return nil, wire.ReadOptionalObject(body, strictlyEmpty).Err() })
+	_, err := ParseStrict(c, func(body []byte) (any, error) { return nil, wire.ReadOptionalObject(body, noNames).Err() })
 	return err
 }
 

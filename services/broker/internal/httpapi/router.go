@@ -69,12 +69,12 @@ func hasExtraSegments(c echo.Context) bool {
 
 // Handle adds a route without parameters.
 func (a *API) Handle(method, path string, op *entry.Operation, h Handler) *Route {
-	return a.Add(method, path, op, ignoringQuery(h))
+	return a.Add(method, path, op, RejectingQuery(h))
 }
 
 // Read adds a GET route that has no parameters and no side effects.
 func (a *API) Read(path string, op *entry.Operation, h Handler) *Route {
-	return a.AddRead(path, op, ignoringQuery(h))
+	return a.AddRead(path, op, RejectingQuery(h))
 }
 
 // ReadWith is Read for a route with parameters.

@@ -177,11 +177,15 @@ func (f *modesFake) PushMaintenance() bool      { return f.push.Load() }
 func (f *modesFake) PopMaintenance() bool       { return f.pop.Load() }
 func (f *modesFake) Read(context.Context) error { return f.err }
 func (f *modesFake) SetPush(_ context.Context, on bool) bool {
-	f.push.Store(on)
+	if f.err == nil {
+		f.push.Store(on)
+	}
 	return f.err == nil
 }
 func (f *modesFake) SetPop(_ context.Context, on bool) bool {
-	f.pop.Store(on)
+	if f.err == nil {
+		f.pop.Store(on)
+	}
 	return f.err == nil
 }
 

@@ -59,18 +59,22 @@ func (m *Modes) PushMaintenance() bool { return m.InForce().On(pushFlag) }
 // PopMaintenance reports whether every pop must return an empty response.
 func (m *Modes) PopMaintenance() bool { return m.InForce().On(popFlag) }
 
-// SetPush turns push maintenance on or off, and reports whether the change was stored.
-func (m *Modes) SetPush(ctx context.Context, on bool) (mirrored bool) {
+// SetPush turns push maintenance on or off, as Change does.
+func (m *Modes) SetPush(ctx context.Context, on bool) (stored bool) {
 	return m.Change(ctx, map[store.Flag]bool{store.FlagPushMaintenance: on})
 }
 
-// SetPop turns pop maintenance on or off, and reports whether the change was stored.
-func (m *Modes) SetPop(ctx context.Context, on bool) (mirrored bool) {
+// SetPop turns pop maintenance on or off, as Change does.
+func (m *Modes) SetPop(ctx context.Context, on bool) (stored bool) {
 	return m.Change(ctx, map[store.Flag]bool{store.FlagPopMaintenance: on})
 }
 
-// FlagsInterval is the interval at which Run polls the flags.
-const FlagsInterval = time.Second
+const (
+	// FlagsInterval is the interval at which Run polls the flags.
+	FlagsInterval = time.Second
+	// flagsTimeout limits a read or a change, so that a connection that hangs does not keep a broker from the others' state.
+	flagsTimeout = 5 * time.Second
+)
 
 // FlagStore persists flags.
 type FlagStore interface {
@@ -91,43 +95,43 @@ type FlagBits uint32
 // On reports whether flag i is on.
 func (b FlagBits) On(i int) bool { return b&(1<<i) != 0 }
 
-// with returns b with the bits in mask replaced by those of values.
-func (b FlagBits) with(mask, values FlagBits) FlagBits { return b&^mask | values&mask }
-
-// Flags holds up to 32 flags. It is safe for concurrent use.
+// Flags follows up to 32 stored flags. A value is in effect only after the database has it, so all processes converge.
+// It is safe for concurrent use.
 type Flags struct {
-	store FlagStore
-	log   *slog.Logger
-	flags []Flag
-	keys  []store.Flag
+	store    FlagStore
+	log      *slog.Logger
+	flags    []Flag
+	keys     []store.Flag
+	defaults FlagBits
 	// flipped is called, with mu held, whenever the effective flags change. It may be nil.
 	flipped func(was, is FlagBits)
 	poll    *wakeup.Poll
 	inForce atomic.Uint32
 
-	mu       sync.Mutex // protects the fields below and serializes writes of inForce
-	recorded FlagBits   // the stored values, as last read or written
-	unsaved  FlagBits   // mask of the flags whose local change is not stored
-	changes  int        // counts local changes, so that Read can discard a result that one overtook
+	mu      sync.Mutex // protects changes and serializes writes of inForce
+	changes int        // counts the changes of inForce, so that Read can discard a result that one overtook
 }
 
 // NewFlags returns Flags in which every flag has its default value.
 func NewFlags(db FlagStore, log *slog.Logger, flags ...Flag) *Flags {
 	s := &Flags{store: db, log: log, flags: flags, poll: wakeup.NewPoll()}
-	for _, f := range flags {
+	for i, f := range flags {
 		s.keys = append(s.keys, f.Key)
+		if f.Default {
+			s.defaults |= 1 << i
+		}
 	}
-	s.recorded = s.bits(nil)
-	s.inForce.Store(uint32(s.recorded))
+	s.inForce.Store(uint32(s.defaults))
 	return s
 }
 
-// bits converts stored flags to FlagBits, using the default for each missing flag.
-func (s *Flags) bits(recorded map[store.Flag]bool) (b FlagBits) {
+// with returns b with the given flags replaced.
+func (s *Flags) with(b FlagBits, flags map[store.Flag]bool) FlagBits {
 	for i, f := range s.flags {
-		on, ok := recorded[f.Key]
-		if on || !ok && f.Default {
+		if on, given := flags[f.Key]; on {
 			b |= 1 << i
+		} else if given {
+			b &^= 1 << i
 		}
 	}
 	return b
@@ -138,6 +142,8 @@ func (s *Flags) InForce() FlagBits { return FlagBits(s.inForce.Load()) }
 
 // Read loads the stored flags and applies them. On an error the flags keep their values.
 func (s *Flags) Read(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, flagsTimeout)
+	defer cancel()
 	s.mu.Lock()
 	before := s.changes
 	s.mu.Unlock()
@@ -147,45 +153,25 @@ func (s *Flags) Read(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.changes != before {
-		return nil
+	if s.changes == before {
+		s.apply(ctx, s.with(s.defaults, read))
 	}
-	now := s.bits(read)
-	s.unsaved &^= s.recorded ^ now
-	s.recorded = now
-	s.apply(ctx, now.with(s.unsaved, s.InForce()))
 	return nil
 }
 
-// Change applies flags in this process and then stores them. If it returns false, they could not be
-// stored and apply only to this process.
-func (s *Flags) Change(ctx context.Context, flags map[store.Flag]bool) (mirrored bool) {
-	var mask FlagBits
-	for i, f := range s.flags {
-		if _, ok := flags[f.Key]; ok {
-			mask |= 1 << i
-		}
-	}
-	values := s.bits(flags)
-	s.change(ctx, mask, values, func() { s.unsaved |= mask })
+// Change stores flags and then applies them in this process. If it returns false, it has applied nothing. The
+// database may have lost only the confirmation, in which case the next read applies them, as it does in other processes.
+func (s *Flags) Change(ctx context.Context, flags map[store.Flag]bool) (stored bool) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flagsTimeout)
+	defer cancel()
 	if err := s.store.SetFlags(ctx, flags); err != nil {
-		s.log.WarnContext(ctx, "switches could not be stored, the change applies only to this process", logging.Err(err))
+		s.log.WarnContext(ctx, "switches could not be stored", logging.Err(err))
 		return false
 	}
-	s.change(ctx, mask, values, func() {
-		s.unsaved &^= mask
-		s.recorded = s.recorded.with(mask, values)
-	})
-	return true
-}
-
-// change applies a local change. It calls note under the lock to update unsaved and recorded.
-func (s *Flags) change(ctx context.Context, mask, values FlagBits, note func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.changes++
-	note()
-	s.apply(ctx, s.InForce().with(mask, values))
+	s.apply(ctx, s.with(s.InForce(), flags))
+	return true
 }
 
 // apply makes next the effective flags and logs each one that changed. The caller holds s.mu.
@@ -196,7 +182,10 @@ func (s *Flags) apply(ctx context.Context, next FlagBits) {
 			s.log.WarnContext(ctx, "switch changed", slog.String(logging.KeySwitch, f.Name), slog.Bool(logging.KeyOn, next.On(i)))
 		}
 	}
-	if was != next && s.flipped != nil {
+	if was == next {
+		return
+	}
+	if s.changes++; s.flipped != nil {
 		s.flipped(was, next)
 	}
 }

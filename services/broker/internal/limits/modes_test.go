@@ -187,29 +187,18 @@ func TestChangeIsLoggedOnceByName(t *testing.T) {
 	require.Contains(t, b.log.String(), "switch=pushMaintenance on=true")
 }
 
-func TestUnstoredChangeAppliesLocally(t *testing.T) {
+func TestUnstoredChangeHasNoEffect(t *testing.T) {
 	t.Parallel()
-	b := setupModes(t)
-	b.db.fail(errFlagsDown)
-	require.False(t, b.SetPush(t.Context(), true))
-	require.Contains(t, b.log.String(), "applies only to this process")
-	require.Error(t, b.Read(t.Context()))
-	b.db.fail(nil)
-	b.db.record(store.FlagPopMaintenance, true)
-	require.NoError(t, b.Read(t.Context()))
-	require.True(t, b.PushMaintenance(), "the stored value has not changed")
-	require.True(t, b.PopMaintenance(), "the other flag follows its stored value")
-
-	b.db.record(store.FlagPushMaintenance, true)
-	require.NoError(t, b.Read(t.Context()))
-	b.db.record(store.FlagPushMaintenance, false)
-	require.NoError(t, b.Read(t.Context()))
-	require.False(t, b.PushMaintenance(), "a new stored value overrides the local change")
-
-	require.True(t, b.SetPush(t.Context(), true))
-	b.db.record(store.FlagPushMaintenance, false)
-	require.NoError(t, b.Read(t.Context()))
-	require.False(t, b.PushMaintenance(), "after a successful change the stored value applies again")
+	for _, stored := range []bool{false, true} {
+		b := setupModes(t)
+		require.True(t, b.SetPush(t.Context(), stored))
+		b.db.fail(errFlagsDown)
+		require.False(t, b.SetPush(t.Context(), !stored))
+		require.Equal(t, stored, b.PushMaintenance())
+		b.db.fail(nil)
+		require.NoError(t, b.Read(t.Context()))
+		require.Equal(t, stored, b.PushMaintenance())
+	}
 }
 
 func TestReadOvertakenByAChangeIsDiscarded(t *testing.T) {

@@ -266,9 +266,8 @@ func (k *Quotas) RefreshSwitches(ctx context.Context) store.KVSwitches {
 	return k.Switches()
 }
 
-// SetSwitches applies a change in this process and then stores it. If it returns false, the change
-// could not be stored and applies only to this process.
-func (k *Quotas) SetSwitches(ctx context.Context, c store.KVSwitchChange) (mirrored bool) {
+// SetSwitches changes switches, as Flags.Change does.
+func (k *Quotas) SetSwitches(ctx context.Context, c store.KVSwitchChange) (stored bool) {
 	return k.switches.Change(ctx, c.Flags())
 }
 

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/dedup"
 	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
@@ -55,6 +58,9 @@ func ReadPush(body []byte) (push Push, warnings wire.Warnings, err error) {
 // Stager stores delayed items in the staging table of queen.send, from where a sweeper moves them when they are due.
 type Stager struct {
 	DB       *pgdb.DB
+	Store    *store.Store
+	Reader   *segment.Reader
+	Dedup    *dedup.Cache
 	Settings *queues.Settings
 	Held     func() bool // reports whether push maintenance is on
 }
@@ -80,10 +86,11 @@ func (r *pushRequest) stage(ctx context.Context, deadline time.Time) error {
 		}
 		return nil
 	}
-	err := dbcall.Retry(context.WithoutCancel(ctx), deadline, func(ctx context.Context) error {
-		err := r.submitDelayed(ctx, false)
-		if store.MustEncrypt(err) {
-			err = r.submitDelayed(ctx, true)
+	ctx = context.WithoutCancel(ctx)
+	var repeats []delayedRepeat
+	err := dbcall.Retry(ctx, deadline, func(ctx context.Context) (err error) {
+		if repeats, err = r.submitDelayed(ctx, false); store.MustEncrypt(err) {
+			repeats, err = r.submitDelayed(ctx, true)
 		}
 		return err
 	})
@@ -94,11 +101,75 @@ func (r *pushRequest) stage(ctx context.Context, deadline time.Time) error {
 	for _, d := range r.delays {
 		r.record(&r.results[d.Item], &outcome)
 	}
+	if err == nil {
+		r.recordRepeats(pgdb.Until(ctx, deadline), repeats)
+	}
 	return err
 }
 
+// delayedRepeat is a delayed item whose id is known. Its original is stored at an offset, or else waits.
+type delayedRepeat struct {
+	Delay       int // the position among the delayed items
+	PartitionID *uuid.UUID
+	Offset      *int64
+	Original    *uuid.UUID
+}
+
+func (r *pushRequest) recordRepeats(ctx context.Context, repeats []delayedRepeat) {
+	stored := map[uuid.UUID][]store.Dup{}
+	for _, d := range repeats {
+		if item := r.delays[d.Delay].Item; d.Original != nil {
+			r.record(&r.results[item], &Message{Outcome: Duplicate, Original: *d.Original})
+		} else {
+			stored[*d.PartitionID] = append(stored[*d.PartitionID], store.Dup{Index: item, Offset: *d.Offset})
+		}
+	}
+	for partition, dups := range stored {
+		// The status is true without the id of the original.
+		ids, _ := originals(r.Stager.Reader, dups, func(offset int64) (store.Segment, bool, error) {
+			return r.Stager.Store.SegmentAt(ctx, partition, offset)
+		})
+		for n, d := range dups {
+			r.record(&r.results[d.Index], &Message{Outcome: Duplicate, Original: ids[n], At: Position{partition, d.Offset}})
+		}
+	}
+}
+
+// delayedMarks returns the arguments of log_push_delayed_v2 from p_parts on. The watermarks spare it a search of whole dedup windows.
+func (r *pushRequest) delayedMarks(ctx context.Context) []any {
+	var (
+		partitions            []dedup.Partition
+		hashes                [][]byte
+		verified, bases       []int64
+		known                 []uuid.UUID
+		windows, suspectParts []int
+	)
+	parts, numbers := make([]int, len(r.delays)), map[dedup.Partition]int{}
+	for i, d := range r.delays {
+		item := &r.items[d.Item]
+		if item.TransactionID == "" {
+			continue
+		}
+		p := dedup.Partition{Tenant: r.tenant, Queue: item.Queue, Partition: item.Partition}
+		if numbers[p] == 0 {
+			partitions, hashes = append(partitions, p), append(hashes, nil)
+			numbers[p] = len(partitions)
+		}
+		hash := segment.Hash(item.TransactionID)
+		parts[i] = numbers[p]
+		hashes[parts[i]-1] = append(hashes[parts[i]-1], hash[:]...)
+	}
+	r.Stager.Dedup.Refresh(ctx, partitions)
+	for n, p := range partitions {
+		m := r.Stager.Dedup.Mark(ctx, p, hashes[n])
+		verified, known, windows = append(verified, m.Verified), append(known, m.PartitionID), append(windows, m.Window)
+		bases, suspectParts = append(bases, m.Suspects...), append(suspectParts, slices.Repeat([]int{n + 1}, len(m.Suspects))...)
+	}
+	return []any{parts, hashes, verified, known, windows, suspectParts, bases}
+}
+
 // submitDelayed makes one attempt. exact is as for queues.Settings.Key.
-func (r *pushRequest) submitDelayed(ctx context.Context, exact bool) error {
+func (r *pushRequest) submitDelayed(ctx context.Context, exact bool) ([]delayedRepeat, error) {
 	var (
 		ids                      []uuid.UUID
 		names, partitions, txns  []string
@@ -124,7 +195,8 @@ func (r *pushRequest) submitDelayed(ctx context.Context, exact bool) error {
 		payloads, messageHeaders, sealed = append(payloads, payload), append(messageHeaders, item.Headers), append(sealed, key != nil)
 		millis, times = append(millis, d.After.Milliseconds()), append(times, d.At)
 	}
-	return sqlcall.For(r.Stager.DB, r.tenant).Row(ctx, "delay messages",
-		`SELECT queen.log_push_delayed_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
-		[]any{r.tenant, r.sub, ids, names, partitions, txns, payloads, sealed, messageHeaders, millis, times}, nil)
+	ctx = pgdb.UnchangedSince(ctx, time.Now()) // the watermarks describe one database
+	return sqlcall.Rows[delayedRepeat](ctx, sqlcall.For(r.Stager.DB, r.tenant).Confirmed(), "delay messages",
+		`SELECT * FROM queen.log_push_delayed_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18)`,
+		append([]any{r.tenant, r.sub, ids, names, partitions, txns, payloads, sealed, messageHeaders, millis, times}, r.delayedMarks(ctx)...)...)
 }

@@ -75,13 +75,18 @@ func (w *writer) stored(seg *pendingSegment, v *store.PushVerdict) {
 // strip finishes the messages that are already in the dedup window, and reports whether others are
 // left to submit.
 func (w *writer) strip(seg *pendingSegment, v *store.PushVerdict) (left bool) {
-	originals := w.originals(seg, v)
+	ids, err := originals(w.Reader, v.Dups, func(offset int64) (store.Segment, bool, error) { return w.segmentAt(seg, v.PartitionID, offset) })
+	if err != nil {
+		w.Logger.ErrorContext(w.ctx, "original of a duplicate not readable",
+			slog.String(logging.KeyTenant, seg.partition.Tenant.String()), slog.String(logging.KeyQueue, seg.partition.Queue),
+			slog.String(logging.KeyPartition, seg.partition.Partition), logging.Err(err))
+	}
 	for n, d := range v.Dups {
 		if d.Index < 0 || d.Index >= len(seg.messages) {
 			continue
 		}
 		m := seg.messages[d.Index]
-		m.Outcome, m.Original, m.At = Duplicate, originals[n], Position{v.PartitionID, d.Offset}
+		m.Outcome, m.Original, m.At = Duplicate, ids[n], Position{v.PartitionID, d.Offset}
 	}
 	before := len(seg.messages)
 	seg.messages = slices.DeleteFunc(seg.messages, func(m *Message) bool { return m.Outcome != Pending })
@@ -92,42 +97,40 @@ func (w *writer) strip(seg *pendingSegment, v *store.PushVerdict) (left bool) {
 	return len(seg.messages) > 0
 }
 
-// originals reads the message ids of the stored duplicates, fetching each segment once. An id is
-// zero if its message is gone or could not be read.
-func (w *writer) originals(seg *pendingSegment, v *store.PushVerdict) []uuid.UUID {
-	ids := make([]uuid.UUID, len(v.Dups))
-	order := make([]int, len(v.Dups))
+// originals reads the message ids of the stored duplicates of one partition, fetching each segment once. An id is
+// zero if its message is gone, or could not be read, which the error then explains.
+func originals(r *segment.Reader, dups []store.Dup, segmentAt func(offset int64) (store.Segment, bool, error)) (ids []uuid.UUID, failure error) {
+	ids = make([]uuid.UUID, len(dups))
+	order := make([]int, len(dups))
 	for i := range order {
 		order[i] = i
 	}
-	slices.SortFunc(order, func(a, b int) int { return cmp.Compare(v.Dups[a].Offset, v.Dups[b].Offset) })
+	slices.SortFunc(order, func(a, b int) int { return cmp.Compare(dups[a].Offset, dups[b].Offset) })
 	for len(order) > 0 {
-		first := v.Dups[order[0]].Offset
-		stored, found, err := w.segmentAt(seg, v.PartitionID, first)
+		first := dups[order[0]].Offset
+		stored, found, err := segmentAt(first)
 		n := 1
 		if found {
-			for n < len(order) && v.Dups[order[n]].Offset <= stored.End {
+			for n < len(order) && dups[order[n]].Offset <= stored.End {
 				n++
 			}
-			err = w.idsOf(stored, v.Dups, order[:n], ids)
+			err = idsOf(r, stored, dups, order[:n], ids)
 		}
-		if err != nil {
-			w.Logger.ErrorContext(w.ctx, "original of a duplicate not readable",
-				slog.String(logging.KeyTenant, seg.partition.Tenant.String()), slog.String(logging.KeyQueue, seg.partition.Queue),
-				slog.String(logging.KeyPartition, seg.partition.Partition), slog.Int64(logging.KeyOffset, first), logging.Err(err))
+		if err != nil && failure == nil {
+			failure = fmt.Errorf("offset %d: %w", first, err)
 		}
 		order = order[n:]
 	}
-	return ids
+	return ids, failure
 }
 
 // idsOf reads the ids of the duplicates that one segment covers, which order
 // lists by ascending offset.
-func (w *writer) idsOf(stored store.Segment, dups []store.Dup, order []int, ids []uuid.UUID) error {
+func idsOf(r *segment.Reader, stored store.Segment, dups []store.Dup, order []int, ids []uuid.UUID) error {
 	start := int(dups[order[0]].Offset - stored.Base)
 	take := int(dups[order[len(order)-1]].Offset-stored.Base) - start + 1
 	next := 0
-	return w.Reader.Unpack(stored.Blob, start, take, func(i int, f segment.Frame) error {
+	return r.Unpack(stored.Blob, start, take, func(i int, f segment.Frame) error {
 		for next < len(order) && dups[order[next]].Offset == stored.Base+int64(i) {
 			ids[order[next]] = f.MessageID
 			next++

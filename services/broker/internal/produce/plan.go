@@ -161,6 +161,7 @@ func (r *pushRequest) parts(deadline time.Time) []Part {
 			messages = append(messages, Message{Frame: segment.Frame{
 				MessageID: r.results[n].MessageID, TransactionID: r.results[n].TransactionID,
 				ProducerSub: r.sub, Payload: r.items[n].Payload, Headers: r.items[n].Headers,
+				TraceID: r.items[n].TraceID, HasTrace: r.items[n].HasTrace,
 			}})
 		}
 		parts[i] = Part{
@@ -214,7 +215,7 @@ func (r *pushRequest) record(res *Result, out *Message) {
 	}
 }
 
-// count adds the stored messages to the counters of their queues.
+// count adds the stored messages to the counters of their queues. A sweeper counts a delayed one when it is due.
 func (r *pushRequest) count() {
 	var t collector.Tally
 	for i := range r.groups {
@@ -225,11 +226,6 @@ func (r *pushRequest) count() {
 			}
 		}
 		t.Add(collector.Queue(r.tenant, r.groups[i].queue), &n)
-	}
-	for _, d := range r.delays {
-		if r.results[d.Item].Status == wire.StatusQueued {
-			t.Add(collector.Queue(r.tenant, r.items[d.Item].Queue), &collector.Counts{PushMessages: 1})
-		}
 	}
 	r.Counters.AddTally(&t, &collector.Counts{PushRequests: 1})
 	if r.broken {

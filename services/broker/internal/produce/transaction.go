@@ -102,7 +102,7 @@ func (b *TxPushes) Add(ctx context.Context, op *wire.TxOp, id uuid.UUID, produce
 	p.given = p.given || op.Push.TransactionID != ""
 	p.frames = append(p.frames, segment.Frame{
 		MessageID: id, TransactionID: m.TransactionID, ProducerSub: producerSub, Payload: op.Push.Payload,
-		Headers: op.Push.Headers, TraceID: op.TraceID, HasTrace: op.HasTrace,
+		Headers: op.Push.Headers, TraceID: op.Push.TraceID, HasTrace: op.Push.HasTrace,
 	})
 	return m, nil
 }

@@ -36,6 +36,7 @@ var codes = []struct {
 	{"QTXN ack references partition", "consumer_not_found"},
 	{textLost, "unknown_message"},
 	{"QTXN ack references unknown transactionId", "unknown_message"},
+	{"unknown message", "unknown_message"},
 	{"invalid offset", "invalid_offset"},
 	{"partition halted", "partition_halted"},
 	{"maxDeliveries reached", "message_given_up"},

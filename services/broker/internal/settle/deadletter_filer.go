@@ -57,6 +57,8 @@ type Poison struct {
 	Worker      string // the lease id; the ack extended the lease to cover this step
 	Offset      int64
 	Reason      string // see DeadLetterReason
+	// If TransactionID is set, a message with another one is Rejected.
+	TransactionID string
 	// With a Cause, the result is store.NotTheHead if the message no longer holds the partition up.
 	Cause store.DLQCause
 }
@@ -137,6 +139,9 @@ func (f *Filer) build(ctx context.Context, p Poison, segments []store.Segment) (
 	if err != nil {
 		f.logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyPartitionID, p.PartitionID.String()),
 			slog.Int64(logging.KeyOffset, p.Offset), logging.Err(err))
+		return dead, false
+	}
+	if p.TransactionID != "" && p.TransactionID != frame.TransactionID {
 		return dead, false
 	}
 	dead.MessageID, dead.TransactionID, dead.Payload, dead.KeyID = frame.MessageID, frame.TransactionID, frame.Payload, keyID

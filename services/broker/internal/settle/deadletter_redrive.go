@@ -32,7 +32,7 @@ type Redrive struct {
 	ProducerSub string // the authenticated caller, or ""
 	Limit       int    // messages
 	DryRun      bool
-	OnlyGroup   bool // each message is for the group of its dead letter alone
+	OnlyGroup   *bool // see Replayer.onlyGroup
 	// Step runs one database step, so that the caller can limit their concurrency or end the redrive.
 	Step func(ctx context.Context, step func(context.Context) error) error
 }
@@ -44,6 +44,7 @@ type Redriven struct {
 	Dropped int64
 	// Remaining counts the messages that a further call would replay.
 	Remaining int64
+	OnlyGroup bool // each message is for the group of its dead letter alone
 	Skipped
 }
 
@@ -60,11 +61,19 @@ type Skipped struct {
 // and several can run at once.
 func (s *Replayer) Redrive(ctx context.Context, req Redrive) (Redriven, error) {
 	r := &redrive{Replayer: s, req: req}
-	run := r.run
-	if req.OnlyGroup {
-		run = r.runByGroup
+	err := req.Step(ctx, func(ctx context.Context) (err error) {
+		f := req.Filter
+		r.out.OnlyGroup, err = s.onlyGroup(ctx, req.OnlyGroup, f.Tenant, f.Queue, f.ToQueue, f.ConsumerGroup)
+		return err
+	})
+	switch {
+	case err != nil:
+	case r.out.OnlyGroup:
+		err = r.runByGroup(ctx)
+	default:
+		err = r.run(ctx)
 	}
-	if err := run(ctx); err != nil {
+	if err != nil {
 		return Redriven{}, err
 	}
 	return r.out, nil
@@ -84,8 +93,17 @@ func (r *redrive) runByGroup(ctx context.Context) error {
 	f := &r.req.Filter
 	err := r.req.Step(ctx, func(ctx context.Context) (err error) {
 		groups, err = r.Store.Groups(ctx, f.Tenant, f.Queue, f.ConsumerGroup)
+		for i := 0; i < len(groups) && err == nil && f.ToQueue != f.Queue; i++ {
+			var there []FailedGroup
+			there, err = r.Store.Groups(ctx, f.Tenant, f.ToQueue, groups[i].Name)
+			groups[i].Reads = err == nil && there[0].Reads
+		}
 		return err
 	})
+	// A call that finds nothing may repeat one whose commit no standby has confirmed, so it must write too.
+	if err == nil && len(groups) == 0 && !r.req.DryRun {
+		err = r.dropReplayed(ctx)
+	}
 	if err == nil && len(groups) == 0 {
 		_, err = r.count(ctx) // it reports an unknown queue
 	}

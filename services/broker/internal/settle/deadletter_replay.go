@@ -26,7 +26,7 @@ const ReplayPrefix = "dlq:"
 const SendGroup = "__send__"
 
 // ErrGroupDeleted rejects a replay for one group that nobody would receive.
-var ErrGroupDeleted = errors.New("the group of the dead letter no longer reads the queue")
+var ErrGroupDeleted = errors.New("the group of the dead letter does not read the destination")
 
 // Waker is notified of committed messages.
 type Waker interface {
@@ -58,7 +58,7 @@ type Move struct {
 	ProducerSub      string // the authenticated caller, or ""
 	Letter           store.Letter
 	Queue, Partition string
-	OnlyGroup        bool // for the dead letter's own group alone
+	OnlyGroup        *bool // see Replayer.onlyGroup
 }
 
 // Moved is the outcome of a Move.
@@ -66,14 +66,31 @@ type Moved struct {
 	store.Replayed
 	MessageID     uuid.UUID // id of the new message; zero if none was stored
 	TransactionID string
+	Group         string // the only one that receives it, or "" for all
+}
+
+// onlyGroup decides whether a replay is for the group of its dead letter alone. Unless the request says, it is, so that no
+// group handles a message twice. Only a queue whose groups cannot have seen the message gets it for all of them.
+func (s *Replayer) onlyGroup(ctx context.Context, asked *bool, tenant uuid.UUID, queue, toQueue, group string) (bool, error) {
+	switch {
+	case asked != nil:
+		return *asked, nil
+	case queue == toQueue:
+		return true, nil
+	}
+	return s.Store.Repeats(ctx, tenant, queue, toQueue, group)
 }
 
 // Move appends the dead letter to a partition as a new message and deletes it, in one transaction,
 // and then announces the message. An error means that nothing was changed, unless store.Ambiguous
 // reports that the response was lost.
 func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
+	only, err := s.onlyGroup(ctx, m.OnlyGroup, m.Tenant, m.Letter.Queue, m.Queue, m.Letter.Group)
+	if err != nil {
+		return Moved{}, err
+	}
 	var onlyGroup string
-	if m.OnlyGroup && m.Letter.Group != SendGroup {
+	if only && m.Letter.Group != SendGroup {
 		onlyGroup = m.Letter.Group
 		if groups, err := s.Store.Groups(ctx, m.Tenant, m.Queue, onlyGroup); err != nil || !groups[0].Reads {
 			return Moved{}, cmp.Or(err, ErrGroupDeleted)
@@ -87,7 +104,7 @@ func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
 	if err != nil {
 		return Moved{}, err
 	}
-	out := Moved{TransactionID: frame.TransactionID}
+	out := Moved{TransactionID: frame.TransactionID, Group: onlyGroup}
 	_, err = s.push(ctx, m.Tenant, m.Queue, []partitionWrite{{m.Partition, []segment.Frame{frame}}}, func(ctx context.Context, packed []segment.Packed) (_ bool, err error) {
 		out.Replayed, err = s.Store.MoveOne(ctx, packed[0], m.Letter.ID, onlyGroup)
 		return out.Result == store.ReplayMoved, err

@@ -56,7 +56,7 @@ func setupReplayer(t *testing.T, responses ...any) (*settle.Replayer, *fakeRepla
 var dead = store.Letter{ID: uuid.MustParse("0190b7a4-0000-7000-8000-000000000001"), Payload: []byte(`{"a":1}`)}
 
 func move() settle.Move {
-	return settle.Move{Tenant: store.DefaultTenant(), ProducerSub: "me", Letter: dead, Queue: "q", Partition: "p"}
+	return settle.Move{Tenant: store.DefaultTenant(), ProducerSub: "me", Letter: dead, Queue: "q", Partition: "p", OnlyGroup: new(false)}
 }
 
 func TestReplayPushesOneMessage(t *testing.T) {

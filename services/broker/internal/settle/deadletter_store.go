@@ -20,6 +20,8 @@ type ReplayStore interface {
 
 	// Groups lists the groups that have dead letters in a queue, oldest first, or else the given group.
 	Groups(ctx context.Context, tenant uuid.UUID, queue, group string) ([]FailedGroup, error)
+	// Repeats reports whether a group of toQueue may have handled the dead letters. An empty group stands for any.
+	Repeats(ctx context.Context, tenant uuid.UUID, queue, toQueue, group string) (bool, error)
 	// Originals returns what the replay of each dead letter repeats, by the dead letter's id.
 	Originals(ctx context.Context, tenant uuid.UUID, deadLetters []uuid.UUID) (map[uuid.UUID]*Original, error)
 	// MoveOne stores the message of a dead letter and deletes that. Unless onlyGroup is empty, no other group receives it.
@@ -46,6 +48,13 @@ type ReplayDatabase struct {
 func (d ReplayDatabase) Groups(ctx context.Context, tenant uuid.UUID, queue, group string) ([]FailedGroup, error) {
 	return sqlcall.Rows[FailedGroup](ctx, sqlcall.For(d.DB, tenant), "list the groups of dead letters",
 		`SELECT r_group, r_reads FROM queen.log_dlq_groups_v1($1, $2, NULLIF($3, ''))`, tenant, queue, group)
+}
+
+// Repeats implements ReplayStore.
+func (d ReplayDatabase) Repeats(ctx context.Context, tenant uuid.UUID, queue, toQueue, group string) (repeats bool, err error) {
+	err = sqlcall.For(d.DB, tenant).Row(ctx, "find the groups of two queues", `SELECT queen.log_replay_repeats_v1($1, $2, $3, NULLIF($4, ''))`,
+		[]any{tenant, queue, toQueue, group}, &repeats)
+	return repeats, err
 }
 
 // Originals implements ReplayStore.

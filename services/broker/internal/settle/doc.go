@@ -43,6 +43,6 @@
 // # Dead letters
 //
 // When an ack gives up on a message, the database reports only its offset, because it cannot decode
-// segments. Filer reads the message and stores it as a dead letter. Replayer pushes a dead letter
-// again as a new message.
+// segments. Filer reads the message and stores it as a dead letter. So it does with a message whose failure
+// arrives after the ack of a later one (late_failures.go). Replayer pushes a dead letter again as a new message.
 package settle

@@ -25,15 +25,16 @@ const (
 const (
 	accepted = iota
 	noop
+	unapplied
 	rejected
 	outcomes
 )
 
 func newMetrics(meter metric.Meter) *metrics {
 	m := &metrics{}
-	items := meters.NewAtomic(meter, "queen.ack.items", "Acknowledged items by the status sent and by outcome.")
+	items := meters.NewAtomic(meter, "queen.ack.items", "Acknowledged items by the status sent and by outcome: accepted, noop, unapplied or refused. Only accepted ones had an effect.")
 	for s, status := range [statuses]string{wire.AckCompleted, wire.AckFailed, wire.AckRetry, wire.AckDLQ} {
-		for o, outcome := range [outcomes]string{"accepted", "noop", "refused"} {
+		for o, outcome := range [outcomes]string{"accepted", "noop", "unapplied", "refused"} {
 			m.items[s][o] = items.With("status", status, "outcome", outcome)
 		}
 	}
@@ -56,6 +57,8 @@ func (m *metrics) acknowledged(items []wire.AckItem, results []wire.AckResult) {
 		switch {
 		case results[i].Noop:
 			outcome = noop
+		case results[i].Success && results[i].Unapplied:
+			outcome = unapplied
 		case results[i].Success:
 			outcome = accepted
 		}
@@ -78,10 +81,11 @@ func (s *Service) count(results []wire.AckResult, groups []*group) {
 	for _, g := range groups {
 		n := collector.Counts{Conflated: g.skipped}
 		for _, i := range g.items {
-			if results[i].Success {
-				n.AckSuccess++
-			} else {
+			switch r := &results[i]; {
+			case !r.Success:
 				n.AckFailed++
+			case !r.Noop && !r.Unapplied:
+				n.AckSuccess++
 			}
 		}
 		withoutQueue -= len(g.items)

@@ -42,6 +42,7 @@ const partialLeases = 1024
 type Store interface {
 	AckItems(ctx context.Context, a store.AckItems) (store.AckReport, error)
 	AckShared(ctx context.Context, acks []store.AckItems) ([]store.AckReport, error)
+	AckLate(ctx context.Context, at store.CursorKey, worker string, hashes [][16]byte, offsets []int64) (store.LateFailures, error)
 	LeaseCompleted(ctx context.Context, at store.CursorKey, worker string, end *int64, hashes [][16]byte) (bool, error)
 	FindLeases(ctx context.Context, workers []string) (map[string][]store.CursorKey, error)
 	HasOtherTenants(ctx context.Context) (bool, error)
@@ -147,6 +148,7 @@ func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest
 		if err := s.forwardOrRun(ctx, tenant, req.Items, results, groups); err != nil {
 			return nil, err
 		}
+		_ = s.keepFailed(ctx, tenant, req.Items, results) // the error is in the results
 		err = unavailable(results, groups)
 	}
 	s.metrics.acknowledged(req.Items, results)

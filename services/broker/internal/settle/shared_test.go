@@ -25,6 +25,10 @@ func (f *fakeStore) AckShared(ctx context.Context, acks []store.AckItems) (out [
 	return out, err
 }
 
+func (*fakeStore) AckLate(context.Context, store.CursorKey, string, [][16]byte, []int64) (store.LateFailures, error) {
+	return store.LateFailures{}, nil
+}
+
 // withSharing runs a test with a service that shares transactions, and failed acks for some partitions.
 func withSharing(t *testing.T, partitions, each int, test func(t *testing.T, b *bundle, items []wire.AckItem)) {
 	t.Helper()

@@ -1,6 +1,7 @@
 package transact
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -21,7 +22,7 @@ func Build(c *core.Core, api *httpapi.API, keys *kv.Service, edge *timers.Edge) 
 	s := New(Config{KV: c.Config.KV.KVLimits}, Deps{
 		Store: c.Store, Packer: c.Packer, Settings: c.Settings, DeadLetters: c.Filer, Late: c.Acks.Late, Admission: c.Admission, Announcer: c.Announcer,
 		Registry: c.Registry, Dedup: c.Dedup, Partitions: c.Partitions, Quota: c.Quotas, Timers: edge, CountKVOps: keys.CountTransactionOps,
-		Backlog: c.Backlog, IDs: c.IDs, Counters: c.Counters, Meter: c.Meter("transact"), Logger: c.Logger,
+		KeepFailed: c.Acks.KeepFailed, Backlog: c.Backlog, IDs: c.IDs, Counters: c.Counters, Meter: c.Meter("transact"), Logger: c.Logger,
 	})
 	(&Routes{API: api, Transactions: s}).Register()
 }
@@ -39,13 +40,13 @@ type Transactor interface {
 
 // Register adds the route.
 func (a *Routes) Register() {
-	a.Handle(http.MethodPost, "/api/v1/transaction", entry.Transact, a.transaction).Finding(httpapi.Named)
+	a.Add(http.MethodPost, "/api/v1/transaction", entry.Transact, a.transaction).Finding(httpapi.Named)
 }
 
 // transaction handles POST /api/v1/transaction. Its rejections use the same body format as its
 // successful responses.
 func (a *Routes) transaction(c *httpapi.Exchange) error {
-	if problem := httpapi.UnsupportedCondition(c); problem != "" {
+	if problem := cmp.Or(httpapi.UnsupportedCondition(c), httpapi.UnwantedQuery(c)); problem != "" {
 		return rejectTransaction(c, entry.Invalid("%s", problem))
 	}
 	carried := a.TraceContext(c)

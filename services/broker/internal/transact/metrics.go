@@ -77,12 +77,18 @@ func (m *metrics) countKVTimers(ctx context.Context, r *kvTimerOps) {
 }
 
 // count adds a committed transaction to the counters of its queues.
-func (t *request) count(outcomes []store.AckOutcome) {
+func (t *request) count(out *store.TransactionResult) {
 	var tally collector.Tally
 	t.pushes.Count(&tally)
 	for i := range t.tx.Acks {
 		a := &t.tx.Acks[i]
-		tally.Add(t.Partitions.Queue(a.PartitionID), &collector.Counts{AckSuccess: int64(len(a.Hashes)), Conflated: outcomes[i].Skipped})
+		n := collector.Counts{Conflated: out.Acks[i].Skipped}
+		for k := range a.Hashes {
+			if effect := out.Effects[i].Of(k); effect == store.EffectApplied || effect == store.EffectHead {
+				n.AckSuccess++
+			}
+		}
+		tally.Add(t.Partitions.Queue(a.PartitionID), &n)
 	}
 	t.Counters.AddTally(&tally, &collector.Counts{Transactions: 1})
 }

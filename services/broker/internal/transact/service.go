@@ -75,14 +75,16 @@ type Deps struct {
 	Settings    *queues.Settings     // nil disables encryption
 	Late        *settle.LateResolver // if nil, only the registry can resolve messages older than the sidecar
 	DeadLetters *settle.Filer
-	Admission   *limits.Admission
-	Announcer   Announcer
-	Registry    *settle.Registry // nil disables the registry
-	Dedup       *dedup.Cache     // nil disables dedup watermarks
-	Backlog     *queues.Backlog  // nil disables maxSize
-	IDs         *produce.IDs
-	Counters    *collector.Counters // nil disables counting
-	Partitions  *queues.Partitions  // maps partitions to queues for Counters
+	// KeepFailed is settle.Service.KeepFailed. It may be nil.
+	KeepFailed func(ctx context.Context, tenant uuid.UUID, acks []wire.AckItem) (bool, error)
+	Admission  *limits.Admission
+	Announcer  Announcer
+	Registry   *settle.Registry // nil disables the registry
+	Dedup      *dedup.Cache     // nil disables dedup watermarks
+	Backlog    *queues.Backlog  // nil disables maxSize
+	IDs        *produce.IDs
+	Counters   *collector.Counters // nil disables counting
+	Partitions *queues.Partitions  // maps partitions to queues for Counters
 	// Quota keeps the charges of a transaction only if it has committed, or may have.
 	Quota  *limits.Quotas
 	Timers *timers.Edge
@@ -131,7 +133,37 @@ func (s *Service) run(ctx context.Context, tenant uuid.UUID, producerSub string,
 	}
 	resp, err := s.execute(ctx, tenant, producerSub, req, r)
 	r.settle(resp, err)
+	if err == nil && !resp.Success && resp.Reason != wire.ReasonDBError && s.KeepFailed != nil {
+		// No delivery follows for a message that a later ack has passed.
+		stored, err := s.KeepFailed(ctx, tenant, acksOf(&req, resp.Reason))
+		if err != nil {
+			return wire.TxResponse{}, fmt.Errorf("%w: %w", ErrFailed, err)
+		}
+		if stored {
+			resp.Reason, resp.Error, resp.Lost = wire.ReasonAckRejected, "QTXN ack failed: "+settle.TextOvertaken+rolledBack, nil
+		}
+	}
 	return resp, err
+}
+
+// acksOf returns the acks of a transaction that was rolled back. If it had output that no earlier delivery has stored,
+// the work on its messages has failed. Those without a lease id get the required one, if there is only one.
+func acksOf(req *wire.TxRequest, reason string) (acks []wire.AckItem) {
+	output := reason != wire.ReasonDuplicate &&
+		(req.HasRiders() || slices.ContainsFunc(req.Ops, func(op wire.TxOp) bool { return op.Kind == wire.TxPush }))
+	for _, op := range req.Ops {
+		if op.Kind != wire.TxAck {
+			continue
+		}
+		if op.Ack.LeaseID == "" && len(req.RequiredLeases) == 1 {
+			op.Ack.LeaseID = req.RequiredLeases[0]
+		}
+		if output && op.Ack.Status == wire.AckCompleted {
+			op.Ack.Status, op.Ack.Error = wire.AckFailed, "Its transaction was rolled back, because the ack of a later message came first"
+		}
+		acks = append(acks, op.Ack)
+	}
+	return acks
 }
 
 // execute plans a transaction, takes an admission slot and commits it.
@@ -196,7 +228,7 @@ func (t *request) commit(ctx context.Context) (wire.TxResponse, error) {
 		t.CountKVOps(t.kvTimers.keys.Ops)
 	}
 	t.complete(ctx, &out)
-	t.count(out.Acks)
+	t.count(&out)
 	return t.committed(&out)
 }
 

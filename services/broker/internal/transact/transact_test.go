@@ -182,7 +182,7 @@ func TestPushesBecomeOneSegmentPerPartition(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	traced := pushOp("q", "a", "", "4")
-	traced.HasTrace, traced.TraceID = true, uuid.UUID{5}
+	traced.Push.HasTrace, traced.Push.TraceID = true, uuid.UUID{5}
 	resp := b.run(t, nil, pushOp("q", "a", "x", "1"), pushOp("r", "a", "x", "2"), pushOp("q", "a", "x", "3"), traced)
 	require.True(t, resp.Success)
 	require.Len(t, b.store.calls, 1)

@@ -2,11 +2,13 @@
 package supervise
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"strconv"
 	"syscall"
@@ -125,8 +127,10 @@ type Mesh struct {
 	secret                  string
 }
 
-// NewMesh returns a mesh with a secret of its own.
-func NewMesh(brokerPort, sweeperPort int) Mesh { return Mesh{brokerPort, sweeperPort, rand.Text()} }
+// NewMesh returns a mesh with a secret of its own, unless QUEEN_SYNC_SECRET gives one with which further brokers can join.
+func NewMesh(brokerPort, sweeperPort int) Mesh {
+	return Mesh{brokerPort, sweeperPort, cmp.Or(os.Getenv("QUEEN_SYNC_SECRET"), rand.Text())}
+}
 
 // Env returns the variables that make a service join.
 func (m Mesh) Env(service string) []string {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/encryption"
 	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/pkg/lifecycle"
@@ -48,20 +49,21 @@ func New(ctx context.Context, cfg *config.Config, log *slog.Logger) (*App, error
 	if cfg.Postgres.Keys, err = cfg.Encryption.Keyring(); err != nil {
 		return nil, err
 	}
+	counters := collector.NewCounters(collector.QueuesDefault)
 	w, err := worker.New(ctx, worker.Config{
-		Service: component, Process: cfg.Process, Ops: cfg.Ops, Postgres: cfg.Postgres, Metrics: cfg.Metrics, Rates: cfg.Rates,
+		Service: component, Process: cfg.Process, Ops: cfg.Ops, Postgres: cfg.Postgres, Metrics: cfg.Metrics, Counters: counters, Rates: cfg.Rates,
 	}, log)
 	if err != nil {
 		return nil, err
 	}
-	a, err := assemble(w, cfg, log)
+	a, err := assemble(w, cfg, counters, log)
 	if err != nil {
 		return nil, errors.Join(err, w.Close(ctx))
 	}
 	return a, nil
 }
 
-func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, error) {
+func assemble(w *worker.Worker, cfg *config.Config, counters *collector.Counters, log *slog.Logger) (*App, error) {
 	packer, err := segment.NewPacker(cfg.Sweeper.ZstdLevel)
 	if err != nil {
 		return nil, fmt.Errorf("build the packer: %w", err)
@@ -80,7 +82,7 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 	}
 	fired := new(atomic.Int64)
 	sweeper, err := timers.New(cfg.Sweeper.Timers, timers.Deps{
-		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, Hints: wakeups,
+		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, Hints: wakeups, Counters: counters,
 		Announce: func(tenant uuid.UUID, queue, partition string, count int) {
 			fired.Add(int64(count))
 			peers.pushed(tenant, queue, partition, count)
@@ -95,7 +97,7 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 		Store: w.Store(), Log: log.With(slog.String(logging.KeyComponent, "schedules")), Meter: w.Meter("schedules"),
 	})
 	mover, err := staging.New(cfg.Sweeper.Staging, staging.Deps{
-		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, FireDue: firer.FireDue, Announce: peers.pushed,
+		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, FireDue: firer.FireDue, Announce: peers.pushed, Counters: counters,
 		Log: log.With(slog.String(logging.KeyComponent, stagingComponent)), Meter: w.Meter(stagingComponent), Phases: sweeper.Phases(),
 	})
 	if err != nil {

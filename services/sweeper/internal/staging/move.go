@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
@@ -237,6 +238,7 @@ func (v *move) settle(ctx context.Context, p *part, result store.PushVerdict) {
 		}
 	case store.PushQueued:
 		v.announce(p)
+		v.Counters.Add(collector.Queue(p.Tenant, p.Queue), &collector.Counts{PushMessages: int64(p.segment.Count)})
 		v.watermarks.Wrote(p.Partition, result.PartitionID, result.BaseOffset, result.CreatedAt, p.segment.Hashes)
 		since := time.Since(v.readAt)
 		for _, r := range p.messages {

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/dedup"
 	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/logging"
@@ -51,6 +52,8 @@ type Deps struct {
 	Log      *slog.Logger
 	Meter    metric.Meter
 	Phases   *phases.Recorder
+	// Counters gets the stored messages for the push rates of their queues. It may be nil.
+	Counters *collector.Counters
 }
 
 // Mover runs the staging loop of one process. Any number of processes may do so. It is not safe for

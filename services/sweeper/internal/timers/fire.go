@@ -7,6 +7,7 @@ import (
 
 	"go.opentelemetry.io/otel/codes"
 
+	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
@@ -90,6 +91,7 @@ func (d *drain) fired(ctx context.Context, v fireBatch, results []store.FireVerd
 		d.delivered(ctx, len(s.timers))
 		d.count(func(sum *Report) { sum.Segments++ })
 		d.announce(s.Tenant, s.Queue, s.Partition, len(s.timers))
+		d.counters.Add(collector.Queue(s.Tenant, s.Queue), &collector.Counts{PushMessages: int64(len(s.timers))})
 	}
 	if len(stale) == 0 {
 		return

@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
+	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/segment"
@@ -41,6 +42,8 @@ type Deps struct {
 	Log      *slog.Logger
 	Meter    metric.Meter
 	Tracers  trace.TracerProvider // nil disables tracing
+	// Counters gets the stored messages for the push rates of their queues. It may be nil.
+	Counters *collector.Counters
 }
 
 // Sweeper runs the pass of one process. Any number of processes may do so.
@@ -48,6 +51,7 @@ type Sweeper struct {
 	cfg      Config
 	db       database
 	announce func(tenant uuid.UUID, queue, partition string, count int)
+	counters *collector.Counters
 	builder  *batchBuilder
 	log      *slog.Logger
 	metrics  *metrics
@@ -83,7 +87,7 @@ func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
 		deps.Tracers = noop.NewTracerProvider()
 	}
 	s := &Sweeper{
-		cfg: cfg, db: newAdmission(db, cfg.Parallelism), announce: deps.Announce, log: deps.Log, metrics: newMetrics(deps.Meter),
+		cfg: cfg, db: newAdmission(db, cfg.Parallelism), announce: deps.Announce, counters: deps.Counters, log: deps.Log, metrics: newMetrics(deps.Meter),
 		builder: &batchBuilder{
 			packer: deps.Packer, reader: reader, keys: deps.Keys,
 			limit: cfg.MaxFireBytes, timeout: min(PackTimeout, cfg.Lease/4), seed: maphash.MakeSeed(),

@@ -42,7 +42,6 @@ type Definition struct {
 	Unit        string   // seconds or milliseconds, for an integer that is a duration
 	Default     any
 	Negative    bool // integers below 0 are accepted
-	Optional    bool // responses may omit the option
 	ClampMin    *int `yaml:"clampMin"`
 	ClampMax    *int `yaml:"clampMax"`
 }

@@ -84,7 +84,7 @@ func TestSQLAgreesWithTheDeclaration(t *testing.T) {
 			'columnDefault', to_jsonb(q) ->> r_column, 'min', r_clamp_min, 'max', r_clamp_max))
 		FROM q, queen.queue_option_table_v1() WHERE to_jsonb(q) ? r_column`).Scan(&rows))
 	// A queue that a push or pop creates has the defaults of the columns, which differ for these options.
-	columnDefaults := map[string]string{"leaseTime": "60", "maxSizeActive": "false"}
+	columnDefaults := map[string]string{"leaseTime": "60"}
 	for _, o := range declared(t).Options {
 		row, ok := rows[o.Name]
 		require.True(t, ok, "%s needs a row in queue_option_table_v1 and a column in queen.queues", o.Name)

@@ -36,6 +36,7 @@ docs/reference/variables.md:
         PG_PASSWORD_FILE: A file with the password on one line, in place of `PG_PASSWORD`. It overrides a password in `PG_URL`.
         DB_POOL_SIZE: "Size of the connection pool; see the [budget](../configuration.md#connections). A sweeper needs more connections than `QUEEN_SWEEPER_PARALLELISM`."
         QUEEN_STMT_TIMEOUT_MS: Timeout of one database call, at most 100000.
+        QUEEN_KEEP_SYNCHRONOUS_COMMIT: "Use `synchronous_commit` as PostgreSQL has it, instead of [raising it to `on`](services.md#sessions). With a lower value, a crash or a failover can lose confirmed messages."
         QUEEN_BOOT_DB_WAIT_MS: "How long startup waits for PostgreSQL before it exits with code 1. A broker with a spool [starts without it](../spool.md#starting-during-an-outage)."
       defaults:
         DB_POOL_SIZE: "broker 40, maintainer 4, sweeper 8"

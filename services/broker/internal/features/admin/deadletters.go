@@ -115,9 +115,8 @@ func (e *MoveError) Unwrap() error { return e.Err }
 
 // Destination says who receives a replay.
 type Destination struct {
-	wire.Destination
-	// OnlyGroup restricts it to the group of the dead letter, in the same queue and partition.
-	OnlyGroup bool
+	Queue, Partition string // "" for that of the dead letter
+	OnlyGroup        *bool  // nil if the request does not say
 }
 
 // Replay moves the dead letter with the given id into a partition, by default its own.
@@ -131,7 +130,7 @@ func (s *Service) Replay(ctx context.Context, call *entry.Call, id string, to De
 }
 
 // Retry moves the newest dead letter of a message back into its partition.
-func (s *Service) Retry(ctx context.Context, call *entry.Call, partitionID, txn string, onlyGroup bool) (Replayed, error) {
+func (s *Service) Retry(ctx context.Context, call *entry.Call, partitionID, txn string, onlyGroup *bool) (Replayed, error) {
 	if err := cmp.Or(call.Enter(entry.Replay), wire.CheckName(wire.KindTransactionID, txn)); err != nil {
 		return Replayed{}, err
 	}
@@ -172,14 +171,12 @@ func (s *Service) replay(
 	if err := call.CheckQueues(out.Queue); err != nil {
 		return out, err
 	}
-	if out.OnlyGroup = to.OnlyGroup; out.OnlyGroup && (out.Queue != out.Letter.Queue || out.Partition != out.Letter.Partition) {
-		return out, entry.Invalid("bad body: onlyGroup replays into the dead letter's own partition; leave out queue and partition, or onlyGroup")
-	}
+	out.OnlyGroup = to.OnlyGroup
 	out.Moved, err = entry.InSlot(ctx, s.deps.Slots, "dlq replay", func(ctx context.Context) (settle.Moved, error) { return s.deps.Mover.Move(ctx, out.Move) })
 	switch failed, called := errors.AsType[*dbcall.CallError](err); {
 	case errors.Is(err, settle.ErrGroupDeleted):
 		return out, &entry.Error{Kind: entry.KindConflict, Code: "group_deleted", Text: fmt.Sprintf(
-			"nothing was replayed, because the group %q no longer reads the queue; start its consumer, or replay to all groups without onlyGroup", out.Letter.Group)}
+			"nothing was replayed, because the group %q does not read the queue %q; start its consumer, or replay to all groups with onlyGroup: false", out.Letter.Group, out.Queue)}
 	case err != nil:
 		return out, &MoveError{Err: err, Unknown: called && store.Ambiguous(failed.Unwrap())}
 	case out.Result == store.ReplayGone: // another call removed it first
@@ -188,24 +185,14 @@ func (s *Service) replay(
 	return out, nil
 }
 
-// Redrive is a request to replay the dead letters that match a filter.
-type Redrive struct {
-	wire.Redrive
-	// OnlyGroup restricts each message to the group of its dead letter.
-	OnlyGroup bool
-}
-
 // Redrive replays the dead letters that match a filter. Push maintenance ends it before its next step.
-func (s *Service) Redrive(ctx context.Context, call *entry.Call, req Redrive) (settle.Redriven, error) {
+func (s *Service) Redrive(ctx context.Context, call *entry.Call, req wire.Redrive) (settle.Redriven, error) {
 	f := store.RedriveFilter{ToQueue: cmp.Or(req.ToQueue, req.Queue), DLQFilter: store.DLQFilter{
 		Queue: req.Queue, ConsumerGroup: req.ConsumerGroup, Partition: req.Partition, From: req.From, To: req.To,
 		ErrorContains: req.ErrorContains, Cause: req.Cause,
 	}}
 	if err := cmp.Or(enterFilter(call, entry.Replay, &f.DLQFilter), wire.CheckName(wire.KindQueue, f.ToQueue), call.CheckQueues(f.ToQueue)); err != nil {
 		return settle.Redriven{}, err
-	}
-	if req.OnlyGroup && f.ToQueue != f.Queue {
-		return settle.Redriven{}, entry.Invalid("bad body: onlyGroup replays into the dead letters' own queue; leave out toQueue, or onlyGroup")
 	}
 	out, err := s.deps.Mover.Redrive(ctx, settle.Redrive{
 		Filter: f, ProducerSub: call.Subject, Limit: min(cmp.Or(req.Limit, wire.RedriveLimitDefault), wire.RedriveLimitMax), DryRun: req.DryRun,

@@ -45,7 +45,7 @@ var defaultsNames = wire.NewNames("options").Ignoring("source", "installation", 
 func readDefaults(body []byte) (json.RawMessage, wire.Warnings, error) {
 	f := wire.ReadObject(body, defaultsNames)
 	if options := f.Raw("options"); len(options) == 0 || options[0] != '{' {
-		f.Reject("options", `an object of queue options is needed, such as {"retryDelay":2000}; DELETE removes the defaults`)
+		f.Reject("options", `an object of queue options is needed, such as {"maxDeliveries":5}; DELETE removes the defaults`)
 	}
 	if err := f.Err(); err != nil {
 		return nil, nil, err

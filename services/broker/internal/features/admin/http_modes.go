@@ -2,15 +2,17 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"net/http"
+	"time"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
+
+// healthTimeout limits the check of the database for the state of the spool.
+const healthTimeout = 5 * time.Second
 
 // ModeReader reads the maintenance modes, with which an operator pauses pushes or pops.
 type ModeReader interface {
@@ -65,12 +67,10 @@ type maintenanceBody struct {
 	Stats    bufferStats `json:"bufferStats"`
 }
 
-// getMaintenance handles GET /api/v1/system/maintenance. It never fails: without the database it
-// reports this broker's local state.
+// getMaintenance handles GET /api/v1/system/maintenance. Without the database it reports the modes that
+// this broker has read last.
 func (a *Routes) getMaintenance(c *httpapi.Exchange) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Ctx()), ModeTimeout)
-	defer cancel()
-	healthy := a.Modes.Read(ctx) == nil && !a.Spool.Away()
+	healthy := a.Modes.Read(c.Ctx()) == nil && !a.Spool.Away()
 	s := a.Spool.Stats()
 	return c.RespondValue(http.StatusOK, maintenanceBody{
 		Push: a.Modes.PushMaintenance(), Pop: a.Modes.PopMaintenance(), Buffered: s.Pending, Healthy: healthy,
@@ -82,13 +82,13 @@ func (a *Routes) getMaintenance(c *httpapi.Exchange) error {
 
 // setMaintenance handles POST /api/v1/system/maintenance.
 func (a *Routes) setMaintenance(c *httpapi.Exchange) error {
-	return a.setMode(c, a.Admin.SetPushMaintenance, func(on, mirrored bool) any {
+	return a.setMode(c, a.Admin.SetPushMaintenance, func(on bool) any {
 		return struct {
 			Push     bool   `json:"maintenanceMode"`
 			Buffered int64  `json:"bufferedMessages"`
 			Healthy  bool   `json:"bufferHealthy"`
 			Message  string `json:"message"`
-		}{Push: on, Buffered: a.Spool.Stats().Pending, Healthy: mirrored, Message: either(on, pushHeld, pushResumed)}
+		}{Push: on, Buffered: a.Spool.Stats().Pending, Healthy: true, Message: either(on, pushHeld, pushResumed)}
 	})
 }
 
@@ -99,37 +99,28 @@ type popMaintenanceBody struct {
 
 // getPopMaintenance handles GET /api/v1/system/maintenance/pop.
 func (a *Routes) getPopMaintenance(c *httpapi.Exchange) error {
+	_ = a.Modes.Read(c.Ctx()) // as in getMaintenance
 	on := a.Modes.PopMaintenance()
 	return c.RespondValue(http.StatusOK, popMaintenanceBody{on, either(on, popIsOn, popIsOff)})
 }
 
 // setPopMaintenance handles POST /api/v1/system/maintenance/pop.
 func (a *Routes) setPopMaintenance(c *httpapi.Exchange) error {
-	return a.setMode(c, a.Admin.SetPopMaintenance, func(on, _ bool) any {
+	return a.setMode(c, a.Admin.SetPopMaintenance, func(on bool) any {
 		return popMaintenanceBody{on, either(on, popHeld, popResumed)}
 	})
 }
 
 // setMode changes a mode and responds with its new state.
-func (a *Routes) setMode(c *httpapi.Exchange, set func(context.Context, *entry.Call, bool) error, response func(on, mirrored bool) any) error {
+func (a *Routes) setMode(c *httpapi.Exchange, set func(context.Context, *entry.Call, bool) error, response func(on bool) any) error {
 	on, err := httpapi.Parse(c, wire.ReadEnabled)
 	if err != nil {
 		return err
 	}
-	switch err := set(c.Ctx(), c.Call, on); {
-	case err == nil:
-		return c.RespondValue(http.StatusOK, response(on, true))
-	case !errors.Is(err, entry.ErrNotStored):
+	if err := set(c.Ctx(), c.Call, on); err != nil {
 		return err
 	}
-	doc, err := json.Marshal(response(on, false))
-	if err != nil {
-		return err
-	}
-	return c.Respond(c.FailedStatus(entry.ErrNotStored), httpapi.Extended(doc, struct {
-		Error  string `json:"error"`
-		Detail string `json:"detail"`
-	}{"mode_not_stored", "the change could not be stored in the database: it holds on this broker only, and other brokers do not see it"}))
+	return c.RespondValue(http.StatusOK, response(on))
 }
 
 func either(on bool, yes, no string) string {
@@ -152,7 +143,7 @@ func (a *Routes) sharedState(c *httpapi.Exchange) error {
 
 // buffers handles GET /api/v1/status/buffers.
 func (a *Routes) buffers(c *httpapi.Exchange) error {
-	ctx, cancel := context.WithTimeout(c.Ctx(), ModeTimeout)
+	ctx, cancel := context.WithTimeout(c.Ctx(), healthTimeout)
 	defer cancel()
 	healthy := !a.Spool.Away() && a.Health(ctx) == nil
 	s := a.Spool.Stats()
@@ -174,10 +165,7 @@ type switchesBody struct {
 	QuotaTenants   int   `json:"quotaTenants"`
 	QuotaAgeMs     int64 `json:"quotaAgeMs"`
 	QuotaHot       int   `json:"quotaHot"`
-	Mirrored       *bool `json:"mirrored,omitempty"`
-	// Error and Detail are set when a change could not be stored.
-	Error  string `json:"error,omitempty"`
-	Detail string `json:"detail,omitempty"`
+	Mirrored       bool  `json:"mirrored,omitempty"`
 }
 
 func (a *Routes) switchesBody(s store.KVSwitches) switchesBody {
@@ -203,16 +191,10 @@ func (a *Routes) setSwitches(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	err = a.Admin.SetSwitches(c.Ctx(), c.Call, store.KVSwitchChange(change))
-	if err != nil && !errors.Is(err, entry.ErrNotStored) {
+	if err := a.Admin.SetSwitches(c.Ctx(), c.Call, store.KVSwitchChange(change)); err != nil {
 		return err
 	}
 	resp := a.switchesBody(a.Switches.Switches())
-	resp.Mirrored = new(err == nil)
-	if err != nil {
-		resp.Error = "switches_not_stored"
-		resp.Detail = "the change could not be stored in the database: it holds on this broker only, and other brokers and the sweeper do not see it"
-		return c.RespondValue(c.FailedStatus(err), resp)
-	}
+	resp.Mirrored = true
 	return c.RespondValue(http.StatusOK, resp)
 }

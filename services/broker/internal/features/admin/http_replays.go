@@ -130,7 +130,7 @@ func moved(c *httpapi.Exchange, out Replayed) error {
 	return c.RespondValue(http.StatusOK, replayResponse{
 		Success: true, Result: string(out.Result), Queue: out.Queue, Partition: out.Partition, ConsumerGroup: out.Letter.Group,
 		ID: out.Letter.ID.String(), OriginalTransactionID: out.Letter.TransactionID, Removed: out.Result == store.ReplayMoved,
-		OnlyGroup: out.OnlyGroup && out.Letter.Group != settle.SendGroup,
+		OnlyGroup: out.Group != "",
 		As:        replayed{MessageID: out.MessageID, TransactionID: out.TransactionID, QueueName: out.Queue, Status: status, Offset: out.Offset},
 	})
 }
@@ -166,6 +166,6 @@ func (a *Routes) redrive(c *httpapi.Exchange) error {
 	}
 	return c.RespondValue(http.StatusOK, redriveResponse{
 		Success: true, Queue: req.Queue, ToQueue: req.ToQueue, DryRun: req.DryRun, Limit: req.Limit,
-		Replayed: out.Replayed, Remaining: out.Remaining, AlreadyReplayed: out.Dropped, Skipped: out.Skipped, OnlyGroup: req.OnlyGroup,
+		Replayed: out.Replayed, Remaining: out.Remaining, AlreadyReplayed: out.Dropped, Skipped: out.Skipped, OnlyGroup: out.OnlyGroup,
 	})
 }

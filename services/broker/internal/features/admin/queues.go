@@ -3,14 +3,9 @@ package admin
 import (
 	"context"
 	"encoding/json"
-	"fmt"
-	"log/slog"
-	"maps"
-	"slices"
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
@@ -26,7 +21,7 @@ type Queues interface {
 }
 
 // Configure creates a queue or changes its options. It returns the stored options, and warnings about
-// those that it has switched off or that have no effect.
+// those that have no effect.
 func (s *Service) Configure(ctx context.Context, call *entry.Call, req wire.ConfigureRequest) (store.RawJSON, []wire.OptionWarning, error) {
 	_, err := enter(call, entry.Configure, Scope{Queue: req.Queue})
 	if err == nil && !call.Parsed {
@@ -43,20 +38,7 @@ func (s *Service) Configure(ctx context.Context, call *entry.Call, req wire.Conf
 		return nil, nil, err
 	}
 	s.deps.Announcer.QueueChanged(call.Tenant, req.Queue, false)
-	about := func(o wire.OptionWarning) []slog.Attr {
-		return []slog.Attr{
-			slog.String(logging.KeyTenant, call.Tenant.String()), slog.String(logging.KeyQueue, req.Queue),
-			slog.String(logging.KeySetting, o.Option), slog.String(logging.KeyReason, o.Message),
-		}
-	}
-	off, on := omissions(doc)
-	for _, o := range off {
-		s.deps.Logger.LogAttrs(ctx, slog.LevelWarn, "configure switched off an option that the request omitted", about(o)...)
-	}
-	for _, o := range on {
-		s.deps.Logger.LogAttrs(ctx, slog.LevelWarn, "configure switched on a retention from the tenant's defaults", about(o)...)
-	}
-	return doc, slices.Concat(off, on, req.Ineffective(doc)), nil
+	return doc, req.Ineffective(doc), nil
 }
 
 // readOptions validates an object of options, which may be nil. It rejects an unknown one.
@@ -65,31 +47,8 @@ func readOptions(options json.RawMessage) (json.RawMessage, error) {
 	if err != nil {
 		return nil, entry.Invalid("options: a JSON object is needed")
 	}
-	req, warnings, err := wire.ReadConfigure(body)
-	if len(warnings) > 0 {
-		return nil, entry.Invalid("%s", warnings)
-	}
+	req, _, err := wire.ReadConfigure(body)
 	return req.Options, err
-}
-
-// omissions returns a warning for each option that the configure procedure has switched off, and each retention
-// that it has switched on, because the request omitted it.
-func omissions(result []byte) (off, on []wire.OptionWarning) {
-	var stored struct{ SwitchedOff, SwitchedOn map[string]json.RawMessage }
-	if json.Unmarshal(result, &stored) != nil { // it does not come from the client
-		return nil, nil
-	}
-	for _, option := range slices.Sorted(maps.Keys(stored.SwitchedOff)) {
-		off = append(off, wire.OptionWarning{Option: option, Message: fmt.Sprintf(
-			`was %s and is now switched off, because the request replaced all options and omitted it; send it again to restore it`,
-			stored.SwitchedOff[option])})
-	}
-	for _, option := range slices.Sorted(maps.Keys(stored.SwitchedOn)) {
-		on = append(on, wire.OptionWarning{Option: option, Message: fmt.Sprintf(
-			`now deletes stored messages after %s seconds, because the tenant's defaults apply to what the request omitted; send it as 0 to keep them`,
-			stored.SwitchedOn[option])})
-	}
-	return off, on
 }
 
 // EndEncryption lets a queue store its new payloads in the clear.

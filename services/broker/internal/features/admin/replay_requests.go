@@ -15,10 +15,16 @@ var (
 )
 
 // readRetry reads the body of POST /api/v1/messages/:partitionId/:transactionId/retry, which may be empty.
-func readRetry(body []byte) (onlyGroup bool, err error) {
+func readRetry(body []byte) (onlyGroup *bool, err error) {
 	f := wire.ReadOptionalObject(body, retryNames)
-	rejectNull(f, "onlyGroup")
-	return f.Bool("onlyGroup", false), f.Err()
+	return readOnlyGroup(f), f.Err()
+}
+
+func readOnlyGroup(f *wire.Fields) *bool {
+	if rejectNull(f, "onlyGroup"); !f.Given("onlyGroup") {
+		return nil
+	}
+	return new(f.Bool("onlyGroup", true))
 }
 
 // readReplay reads the body of POST /api/v1/dlq/:id/replay, which may be empty.
@@ -27,7 +33,6 @@ func readReplay(body []byte) (Destination, error) {
 		return Destination{}, nil
 	}
 	f := wire.ReadObject(body, replayNames)
-	rejectNull(f, "onlyGroup")
 	name := func(kind string) string {
 		name := strings.TrimSpace(f.Name(kind, kind))
 		if name == "" && f.Given(kind) {
@@ -35,18 +40,18 @@ func readReplay(body []byte) (Destination, error) {
 		}
 		return name
 	}
-	return Destination{wire.Destination{Queue: name(wire.KindQueue), Partition: name(wire.KindPartition)}, f.Bool("onlyGroup", false)}, f.Err()
+	return Destination{name(wire.KindQueue), name(wire.KindPartition), readOnlyGroup(f)}, f.Err()
 }
 
 // readRedrive reads the body of POST /api/v1/dlq/redrive.
-func readRedrive(body []byte) (r Redrive, err error) {
+func readRedrive(body []byte) (r wire.Redrive, err error) {
 	f := wire.ReadOptionalObject(body, redriveNames)
-	rejectNull(f, "consumerGroup", "partition", "errorContains", "toQueue", "dryRun", "cause", "onlyGroup")
+	rejectNull(f, "consumerGroup", "partition", "errorContains", "toQueue", "dryRun", "cause")
 	filter := dlqFilter(f)
 	r.Queue, r.ConsumerGroup, r.Partition, r.From, r.To = filter.Queue, filter.ConsumerGroup, filter.Partition, filter.From, filter.To
 	r.ErrorContains, r.Cause, r.ToQueue = f.TextUpTo("errorContains", wire.MaxErrorBytes), filter.Cause, cmp.Or(f.Name("toQueue", wire.KindQueue), r.Queue)
 	r.Limit = f.Limit("limit", wire.RedriveLimitDefault, 1, wire.RedriveLimitMax)
-	r.DryRun, r.OnlyGroup = f.Bool("dryRun", false), f.Bool("onlyGroup", false)
+	r.DryRun, r.OnlyGroup = f.Bool("dryRun", false), readOnlyGroup(f)
 	switch {
 	case r.Queue == "":
 		f.Fail(&wire.Error{Text: `bad body: member "queue" is required: name the queue that has the dead letters`})

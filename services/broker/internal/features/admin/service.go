@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -110,12 +109,7 @@ func (s *Service) inSteps(
 	return step, err
 }
 
-// ModeTimeout limits reading and storing a mode, so that the broker reports its local state even
-// while the database is unresponsive.
-const ModeTimeout = 5 * time.Second
-
-// Modes holds the maintenance modes. SetPush and SetPop change one on this broker and then in the
-// database.
+// Modes holds the maintenance modes.
 type Modes interface {
 	PushMaintenance() bool
 	SetPush(ctx context.Context, on bool) (stored bool)
@@ -124,23 +118,17 @@ type Modes interface {
 
 // SetPushMaintenance pauses or resumes the pushes of all tenants. It may return entry.ErrNotStored.
 func (s *Service) SetPushMaintenance(ctx context.Context, call *entry.Call, on bool) error {
-	return s.setMode(ctx, call, s.deps.Modes.SetPush, on)
+	return s.setFlag(call, func() bool { return s.deps.Modes.SetPush(ctx, on) })
 }
 
 // SetPopMaintenance is like SetPushMaintenance for pops.
 func (s *Service) SetPopMaintenance(ctx context.Context, call *entry.Call, on bool) error {
-	return s.setMode(ctx, call, s.deps.Modes.SetPop, on)
+	return s.setFlag(call, func() bool { return s.deps.Modes.SetPop(ctx, on) })
 }
 
 // SetSwitches is like SetPushMaintenance for keys and timers.
 func (s *Service) SetSwitches(ctx context.Context, call *entry.Call, change store.KVSwitchChange) error {
 	return s.setFlag(call, func() bool { return s.deps.Switches.SetSwitches(ctx, change) })
-}
-
-func (s *Service) setMode(ctx context.Context, call *entry.Call, set func(context.Context, bool) bool, on bool) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ModeTimeout)
-	defer cancel()
-	return s.setFlag(call, func() bool { return set(ctx, on) })
 }
 
 func (s *Service) setFlag(call *entry.Call, set func() (stored bool)) error {

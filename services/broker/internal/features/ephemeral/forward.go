@@ -270,7 +270,7 @@ func (s *Service) execute(ctx context.Context, c *call) (r reply, err error) {
 		r, err = s.deleteHere(ctx, key)
 		s.logLoss(ctx, c, r.Count > 0)
 	case verbSwitched:
-		err = s.gate.readSwitch(ctx)
+		err = s.gate.switches.Read(ctx)
 	default:
 		err = wire.EphemeralErrorf(wire.CodeEphemeralForwardFailed, "the other broker does not know the call %q", c.Verb)
 	}

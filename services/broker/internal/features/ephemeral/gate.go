@@ -26,29 +26,24 @@ const (
 
 // gate holds the switch, the grants and the rates.
 type gate struct {
-	cfg      config.Ephemeral
-	store    *store.Store
-	switches *limits.Flags
-	grants   atomic.Pointer[map[uuid.UUID]store.EphemeralQuota]
+	cfg       config.Ephemeral
+	store     *store.Store
+	switches  *limits.Flags
+	outsiders *outsiders
+	grants    atomic.Pointer[map[uuid.UUID]store.EphemeralQuota]
 
 	mu    sync.Mutex // protects rates and its limiters
 	rates *simplelru.LRU[uuid.UUID, *rate.Limiter]
 }
 
-func newGate(cfg config.Ephemeral, db *store.Store, log *slog.Logger) *gate {
-	g := &gate{cfg: cfg, store: db, switches: limits.NewFlags(db, log, limits.Flag{Key: store.FlagEphemeral, Name: "ephemeral", Default: true})}
+func newGate(cfg config.Ephemeral, db *store.Store, others *outsiders, log *slog.Logger) *gate {
+	g := &gate{cfg: cfg, store: db, outsiders: others, switches: limits.NewFlags(db, log, limits.Flag{Key: store.FlagEphemeral, Name: "ephemeral", Default: true})}
 	g.rates, _ = simplelru.NewLRU[uuid.UUID, *rate.Limiter](maxTenants, nil) // it fails only for a size below 1
 	g.grants.Store(&map[uuid.UUID]store.EphemeralQuota{})
 	return g
 }
 
 func (g *gate) enabled() bool { return g.switches.InForce().On(0) }
-
-func (g *gate) readSwitch(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
-	defer cancel()
-	return g.switches.Read(ctx)
-}
 
 func (g *gate) readGrants(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
@@ -65,7 +60,7 @@ func (g *gate) readGrants(ctx context.Context) error {
 	return nil
 }
 
-// admit checks the switch and the tenant's grant. The broker that receives a request calls it.
+// admit checks the switch, the tenant's grant and the mesh. The broker that receives a request calls it.
 func (g *gate) admit(tenant uuid.UUID) error {
 	grant, granted := (*g.grants.Load())[tenant]
 	switch {
@@ -76,7 +71,7 @@ func (g *gate) admit(tenant uuid.UUID) error {
 	case !granted && g.cfg.RequireGrant && (!g.cfg.ExemptDefault || tenant != store.DefaultTenant()):
 		return wire.EphemeralErrorf(wire.CodeFeatureGated, "this tenant has no grant for ephemeral queues: it needs a row in queen.ephemeral_quota")
 	}
-	return nil
+	return g.outsiders.check()
 }
 
 func (g *gate) allowance(tenant uuid.UUID) memqueue.Allowance {

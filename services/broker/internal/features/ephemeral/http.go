@@ -215,6 +215,7 @@ func respondNames(c *httpapi.Exchange, value any) error {
 
 // ephemeralStatus handles GET /api/v1/system/ephemeral.
 func (a *Routes) ephemeralStatus(c *httpapi.Exchange) error {
+	_ = a.Ephemeral.gate.switches.Read(c.Ctx()) // without the database, the last read holds
 	return c.RespondValue(http.StatusOK, a.Ephemeral.Status())
 }
 
@@ -224,18 +225,13 @@ func (a *Routes) ephemeralSwitch(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	mirrored := a.Ephemeral.Switch(c.Ctx(), on)
-	resp := struct {
-		Status
-		Mirrored bool   `json:"mirrored"`
-		Error    string `json:"error,omitempty"`
-		Detail   string `json:"detail,omitempty"`
-	}{Status: a.Ephemeral.Status(), Mirrored: mirrored}
-	if mirrored {
-		return c.RespondValue(http.StatusOK, resp)
+	if err := a.Ephemeral.Switch(c.Ctx(), on); err != nil {
+		return err
 	}
-	resp.Error, resp.Detail = "switch_not_stored", "the change could not be stored in the database: it holds on this broker only"
-	return c.RespondValue(c.FailedStatus(entry.ErrNotStored), resp)
+	return c.RespondValue(http.StatusOK, struct {
+		Status
+		Mirrored bool `json:"mirrored"`
+	}{a.Ephemeral.Status(), true})
 }
 
 // ephemeralPop handles GET /api/v1/ephemeral/pop.

@@ -23,6 +23,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // Caller is the authenticated sender of a request.
@@ -49,8 +50,8 @@ type Service struct {
 }
 
 func newService(c *core.Core) *Service {
-	cfg := c.Config.Ephemeral
-	s := &Service{Core: c, cfg: cfg, gate: newGate(cfg, c.Store, c.Logger), declaring: semaphore.NewWeighted(1)}
+	cfg, others := c.Config.Ephemeral, newOutsiders(sqlcall.ForAll(c.DB.DB), c.Mesh.Pool())
+	s := &Service{Core: c, cfg: cfg, gate: newGate(cfg, c.Store, others, c.Logger), declaring: semaphore.NewWeighted(1)}
 	s.deletions.watches = map[memqueue.Key]*deletionWatch{}
 	s.serving, s.stop = context.WithCancel(context.Background())
 	s.queues = memqueue.New(memqueue.Config{
@@ -78,13 +79,17 @@ func (s *Service) Component() lifecycle.Component {
 // start reads the stored state before this broker takes over any queue. A failure does not keep the
 // broker from serving durable queues, and run tries again.
 func (s *Service) start(ctx context.Context) error {
-	for _, read := range []func(context.Context) error{s.gate.readSwitch, s.gate.readGrants, s.reload} {
-		if err := read(ctx); err != nil && ctx.Err() == nil {
-			s.Logger.WarnContext(ctx, "the settings of ephemeral queues cannot be loaded", logging.Err(err))
+	try := func(steps ...func(context.Context) error) {
+		for _, step := range steps {
+			if err := step(ctx); err != nil && ctx.Err() == nil {
+				s.Logger.WarnContext(ctx, "the settings of ephemeral queues cannot be loaded", logging.Err(err))
+			}
 		}
 	}
+	try(s.gate.switches.Read, s.gate.readGrants, s.reload)
 	s.Cluster.Handle(protocol, s.serveCall)
 	s.Cluster.Join(ctx)
+	try(s.gate.outsiders.announce, s.gate.outsiders.count)
 	return nil
 }
 
@@ -94,11 +99,12 @@ func (s *Service) run(ctx context.Context) error {
 	loops.Go(func() { s.queues.Run(ctx) })
 	loops.Go(func() { _ = s.gate.switches.Run(ctx) })
 	for _, loop := range []lifecycle.Loop{
+		{Name: "broker announcement", Interval: announceEvery, RunOnce: s.gate.outsiders.announce, Log: s.Logger},
 		{Name: "ephemeral grants", Interval: grantsInterval, RunOnce: s.gate.readGrants, Log: s.Logger},
 		{Name: "ephemeral declarations", Interval: time.Second, RunOnce: s.reloadIfDue, Log: s.Logger},
 	} {
 		loops.Go(func() {
-			lifecycle.Sleep(ctx, grantsInterval) // start has just read them
+			lifecycle.Sleep(ctx, loop.Interval) // start has just done it
 			_ = loop.Run(ctx)
 		})
 	}
@@ -255,14 +261,13 @@ func (s *Service) Status() Status {
 	}
 }
 
-// Switch turns ephemeral queues on or off on all brokers. If it returns false, the change could not be
-// stored and applies only to this broker.
-func (s *Service) Switch(ctx context.Context, on bool) (mirrored bool) {
+// Switch turns ephemeral queues on or off on all brokers, or returns entry.ErrNotStored.
+func (s *Service) Switch(ctx context.Context, on bool) error {
+	if !s.gate.switches.Change(ctx, map[store.Flag]bool{store.FlagEphemeral: on}) {
+		return entry.ErrNotStored
+	}
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	if !s.gate.switches.Change(ctx, map[store.Flag]bool{store.FlagEphemeral: on}) {
-		return false
-	}
 	s.everywhere(ctx, &call{Verb: verbSwitched}) // a broker that misses it reads the switch within a second
-	return true
+	return nil
 }

@@ -26,7 +26,7 @@ func (c *checker) spool(context.Context) error {
 		c.add(Finding{
 			Kind: "spool", Severity: Warning,
 			Problem: fmt.Sprintf("The broker could not spool %s since it started.", counted(stats.Unwritten, "message")),
-			Advice:  "Check the free space in FILE_BUFFER_DIR, and FILE_BUFFER_MAX_BYTES. Producers must send those messages again.",
+			Advice:  "Check the free space in FILE_BUFFER_DIR, and FILE_BUFFER_MAX_BYTES. Producers must send those messages again, with the same transaction ids.",
 		})
 	}
 	return nil
@@ -95,7 +95,7 @@ func (c *checker) metrics(ctx context.Context) error {
 		c.add(Finding{
 			Kind: "spool", Severity: Warning,
 			Problem: fmt.Sprintf("The spool could not drain %s.", counted(n, "file")),
-			Advice:  "Look into the folder failed in FILE_BUFFER_DIR. The broker's log has the reason.",
+			Advice:  "The folder failed in FILE_BUFFER_DIR has the only copy of their messages. The broker's log has the reason, and docs/spool.md the steps.",
 		})
 	}
 	if c.DB.LoginFailing() {

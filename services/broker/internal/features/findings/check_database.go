@@ -1,6 +1,7 @@
 package findings
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,16 +12,18 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // healthTimeout is that of GET /health, so that the two agree.
 const healthTimeout = 5 * time.Second
 
-// A query or a table beyond these limits is a finding. Small tables are often mostly dead rows.
+// A transaction or a table beyond these limits is a finding. Small tables are often mostly dead rows.
 const (
-	maxQueryTime      = 15 * time.Minute
-	minDeadRows       = 100_000
-	maxDeadPercentage = 50
+	maxTransactionTime   = 15 * time.Minute
+	maxHiddenSnapshotAge = 100_000 // in transactions, because the times of another role's session are hidden
+	minDeadRows          = 100_000
+	maxDeadPercentage    = 50
 )
 
 // database is never cached, so that an outage shows at once.
@@ -97,13 +100,15 @@ type postgresStats struct {
 		DeadTuples     int64
 		DeadPercentage float64
 	}
-	ActiveQueries []session
 }
 
+// session is an element of open_transactions_v1. Its times are in seconds.
 type session struct {
-	PID                  int
-	State, WaitEventType string
-	Duration             float64
+	PID                      int
+	Application, Role        string
+	Backup, WaitsForLock     bool
+	Transaction, Query, Idle float64
+	HiddenSnapshotAge        int64
 }
 
 func (c *checker) postgres(ctx context.Context) error {
@@ -119,7 +124,13 @@ func (c *checker) postgres(ctx context.Context) error {
 			})
 		}
 	}
-	for _, s := range stats.ActiveQueries {
+	if err != nil {
+		return err
+	}
+	sessions, err := read(ctx, c, "PostgreSQL sessions", func(ctx context.Context) ([]session, error) {
+		return decode[[]session](sqlcall.ForAll(c.DB.DB).JSON(ctx, "list open transactions", `SELECT queen.open_transactions_v1()`))
+	})
+	for _, s := range sessions {
 		c.session(s)
 	}
 	if slices.Contains(stats.Withheld, "deadTuples") || slices.Contains(stats.Withheld, "activeQueries") {
@@ -130,17 +141,24 @@ func (c *checker) postgres(ctx context.Context) error {
 
 func (c *checker) session(s session) {
 	f := Finding{
-		Kind: "session", Severity: Warning,
-		Advice: fmt.Sprintf("It holds locks and blocks vacuum. Have its owner end it, or run `SELECT pg_terminate_backend(%d)`.", s.PID),
+		Kind: "session", Severity: Warning, Detail: fmt.Sprintf("Its application is %q, and its role %q.", s.Application, s.Role),
+		Advice: fmt.Sprintf("It blocks vacuum and may hold locks. Ask its owner to end it. `SELECT pg_terminate_backend(%d)` does that too, and rolls back its work.", s.PID),
 	}
-	switch age := time.Duration(s.Duration * float64(time.Second)); {
-	case strings.HasPrefix(s.State, "idle in transaction") && age > c.MaxOverdue:
-		f.Problem = fmt.Sprintf("PostgreSQL session %d has been idle in a transaction for %s.", s.PID, duration(age))
-	case s.WaitEventType == "Lock" && age > c.MaxOverdue:
-		f.Problem = fmt.Sprintf("PostgreSQL session %d waits for a lock, in a query that began %s ago.", s.PID, duration(age))
+	title, allowed := fmt.Sprintf("PostgreSQL session %d", s.PID), maxTransactionTime
+	if s.Backup {
+		title, allowed = fmt.Sprintf("A backup or an export (%s) in %s", cmp.Or(s.Application, "COPY"), title), c.MaxOverdue
+		f.Advice = "Let it finish. Until then its snapshot blocks vacuum, so pops and acks can get slower. Take long dumps from a standby, or use physical backups."
+	}
+	switch age := func(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }; {
+	case s.WaitsForLock && age(s.Query) > c.MaxOverdue:
+		f.Problem = fmt.Sprintf("%s waits for a lock, in a query that began %s ago.", title, duration(age(s.Query)))
 		f.Advice = fmt.Sprintf("Find the lock's holder with `SELECT pg_blocking_pids(%d)`.", s.PID)
-	case age > maxQueryTime:
-		f.Problem = fmt.Sprintf("PostgreSQL session %d has run one query for %s.", s.PID, duration(age))
+	case !s.Backup && age(s.Idle) > c.MaxOverdue:
+		f.Problem = fmt.Sprintf("%s has been idle in a transaction for %s.", title, duration(age(s.Idle)))
+	case age(s.Transaction) > allowed:
+		f.Problem = fmt.Sprintf("%s has kept a transaction open for %s.", title, duration(age(s.Transaction)))
+	case s.HiddenSnapshotAge > maxHiddenSnapshotAge:
+		f.Problem = fmt.Sprintf("%s holds a snapshot that is %d transactions old.", title, s.HiddenSnapshotAge)
 	default:
 		return
 	}
@@ -163,8 +181,8 @@ func (c *checker) durability(ctx context.Context) error {
 			Kind: "durability", Severity: Warning,
 			Problem: "Synchronous standbys are named, but synchronous_commit is local or off, so a failover can lose confirmed messages.",
 			Detail:  "It concerns the roles " + strings.Join(roles, ", ") + ".",
-			Advice: "Set synchronous_commit to on for the server, the database and the roles; `SELECT * FROM pg_db_role_setting` shows the last two. " +
-				"A change of those reaches only new sessions, so restart the services.",
+			Advice: "For an application, run `ALTER ROLE ... SET synchronous_commit = on`, which reaches its new sessions. " +
+				"For Queen's own role, unset QUEEN_KEEP_SYNCHRONOUS_COMMIT.",
 		})
 	}
 	return err

@@ -149,7 +149,8 @@ func lagging(g *group, w *webhook) Finding {
 	} else if w != nil {
 		f.Advice = fmt.Sprintf("A webhook delivers its messages. See its state, concurrency and rate with `queenctl webhook get %s`.", w.args())
 	} else if g.Consumers == "none" {
-		f.Advice = "No consumer is polling. Start one, or delete an abandoned group with `queenctl cg delete`."
+		f.Advice = fmt.Sprintf("No consumer is polling. Start one. If the group will never read this queue again, give up its backlog with `queenctl cg delete %s --queue %s`.",
+			arg(g.Name), arg(g.Queue))
 	}
 	return f
 }

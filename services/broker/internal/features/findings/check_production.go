@@ -32,7 +32,6 @@ func (c *checker) defaults(ctx context.Context) error {
 	type view struct {
 		Effective struct {
 			queueRetention
-			RetryDelayActive                      bool
 			RetryDelay, RetryMaxDelay, RetryLimit int64
 		}
 	}
@@ -42,12 +41,11 @@ func (c *checker) defaults(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	const advice = "Run `queenctl defaults set --recommended`, or set broker.queueDefaults in the chart."
-	if d := v.Effective; !d.RetryDelayActive || min(d.RetryDelay, d.RetryMaxDelay, d.RetryLimit) == 0 {
-		c.setting("New queues give a failed message up without any delay.", advice)
+	if d := v.Effective; min(d.RetryDelay, d.RetryMaxDelay, d.RetryLimit) == 0 {
+		c.setting("New queues give a failed message up without any delay.", "Run `queenctl defaults set --retry-delay 2s --retry-limit 10`, or correct broker.queueDefaults in the chart.")
 	}
 	if !v.Effective.deletes() {
-		c.setting("New queues never delete a message, so the database only grows.", advice)
+		c.setting("New queues never delete a message, so the database only grows.", "Run `queenctl defaults set --recommended`, or set broker.queueDefaults in the chart.")
 	}
 	return nil
 }
@@ -76,11 +74,11 @@ func (c *checker) sweeper(context.Context) error {
 }
 
 func (c *checker) postgresSettings(ctx context.Context) error {
-	risks := [][2]string{
-		{"fsync", "a crash can corrupt the database"},
-		{"synchronous_commit", "a crash can lose confirmed messages"},
-		{"autovacuum", "Queen's tables grow and get slower"},
-		{"track_counts", "autovacuum does not work"},
+	risks := [][3]string{
+		{"fsync", "a crash can corrupt the database", "Set fsync to on."},
+		{"synchronous_commit", "a crash can lose confirmed messages", "Unset QUEEN_KEEP_SYNCHRONOUS_COMMIT."},
+		{"autovacuum", "Queen's tables grow and get slower", "Set autovacuum to on."},
+		{"track_counts", "autovacuum does not work", "Set track_counts to on."},
 	}
 	names := []string{"is_superuser"}
 	for _, risk := range risks {
@@ -91,7 +89,7 @@ func (c *checker) postgresSettings(ctx context.Context) error {
 	})
 	for _, risk := range risks {
 		if settings[risk[0]] == "off" {
-			c.setting(fmt.Sprintf("PostgreSQL runs with %s off, so %s.", risk[0], risk[1]), fmt.Sprintf("Set %s to on.", risk[0]))
+			c.setting(fmt.Sprintf("PostgreSQL runs with %s off, so %s.", risk[0], risk[1]), risk[2])
 		}
 	}
 	if settings["is_superuser"] == "on" {

@@ -68,7 +68,7 @@ func (c *checker) deadLetters(ctx context.Context) error {
 		c.add(Finding{
 			Kind: "dead-letters", Severity: Warning, Queue: q.Queue,
 			Problem: fmt.Sprintf("Queue %q has %s.", q.Queue, counted(q.Count, "dead letter")),
-			Advice:  fmt.Sprintf("See why with `queenctl dlq list --queue %s`. Then use `queenctl dlq redrive --only-group` or `queenctl dlq drain`.", arg(q.Queue)),
+			Advice:  fmt.Sprintf("See why with `queenctl dlq list --queue %s`. After a repair, send them to their groups again with `queenctl dlq redrive %[1]s`.", arg(q.Queue)),
 		})
 	}
 	return err
@@ -106,7 +106,8 @@ func (c *checker) retention(ctx context.Context) error {
 				Problem: fmt.Sprintf("Queue %q has no retention, so it only grows.", q.Queue),
 				Advice:  "Run `queenctl defaults set --recommended`, and see with `queenctl defaults apply --dry-run` what that would change.",
 			})
-		case q.Messages > c.MaxRetained:
+		// SQS clients expect that deleting a message frees its space, so they need no threshold.
+		case q.Messages > c.MaxRetained, q.Messages > 0 && c.isSQS(ctx, q.Queue, store.SQSGroup):
 			c.add(Finding{
 				Kind: "no-retention", Severity: Warning, Queue: q.Queue,
 				Problem: fmt.Sprintf("Queue %q holds %s and has no retention, so it only grows.", q.Queue, counted(q.Messages, "message")),
@@ -134,9 +135,11 @@ func (c *checker) isSQS(ctx context.Context, queue, name string) bool {
 
 func pastRetention(queue string, kept keptMessages) Finding {
 	reason := fmt.Sprintf("group %q has not consumed them", kept.ConsumerGroup)
+	advice := fmt.Sprintf("Start the consumers. If they will never read this queue again, give up their backlog with `queenctl cg delete %s --queue %s`.",
+		arg(kept.ConsumerGroup), arg(queue))
 	switch kept.ConsumerGroup {
 	case "":
-		reason = "no group reads them"
+		reason, advice = "no group reads them", fmt.Sprintf("Start a consumer. If nobody will read them, set --retention with `queenctl queue configure %s`.", arg(queue))
 	case wire.QueueModeGroup:
 		reason = "the consumers without a group have not consumed them"
 	}
@@ -144,6 +147,6 @@ func pastRetention(queue string, kept keptMessages) Finding {
 		Kind: "past-retention", Severity: Warning, Queue: queue, Group: kept.ConsumerGroup,
 		Problem: fmt.Sprintf("Queue %q keeps %s past their retention, because %s.", queue, counted(kept.Messages, "message"), reason),
 		Detail:  fmt.Sprintf("The oldest was due for deletion %s ago.", duration(seconds(kept.OverdueSeconds))),
-		Advice:  "Consume them, delete an abandoned group with `queenctl cg delete`, or set --retention with `queenctl queue configure`.",
+		Advice:  advice,
 	}
 }

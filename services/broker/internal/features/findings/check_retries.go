@@ -46,7 +46,7 @@ func (c *checker) expiring(ctx context.Context) (map[groupKey]bool, error) {
 	return found, err
 }
 
-// retries names the queues that use up the retries of a message at once. It is one finding, because that is the default.
+// retries names the queues that use up the retries of a message at once. It is one finding, because all queues of an older release may.
 func (c *checker) retries(ctx context.Context) error {
 	type queues struct {
 		count int64
@@ -60,16 +60,15 @@ func (c *checker) retries(ctx context.Context) error {
 	if found.count == 0 {
 		return err
 	}
-	f := Finding{
-		Kind: "no-retry-delay", Severity: Info,
-		Advice: "Set a retry delay for new queues with `queenctl defaults set --recommended`, and for these with `queenctl defaults apply`.",
-	}
+	const flags = "--retry-limit 10 --retry-delay 2s --retry-backoff 2"
+	f := Finding{Kind: "no-retry-delay", Severity: Info, Advice: fmt.Sprintf("Run `queenctl queue configure %s %s`.", arg(found.names[0]), flags)}
 	if found.count == 1 {
 		f.Queue = found.names[0]
 		f.Problem = fmt.Sprintf("Queue %q gives a failed message up without any delay, so a short outage can fail many.", f.Queue)
 	} else {
 		f.Problem = fmt.Sprintf("%d queues give a failed message up without any delay, so a short outage can fail many.", found.count)
 		f.Detail = "They are " + quotedList(found.names, found.count) + "."
+		f.Advice += " Do the same for the others."
 	}
 	c.add(f)
 	return err

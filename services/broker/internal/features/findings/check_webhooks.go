@@ -3,6 +3,7 @@ package findings
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/queenmq/queen/pkg/store"
@@ -80,6 +81,13 @@ func (c *checker) webhooks(ctx context.Context) error {
 				Kind: "unassigned", Severity: Error, Queue: w.Queue, Group: w.Group,
 				Problem: w.title() + " has no broker, so it sends nothing.",
 				Advice:  "Check that the brokers have QUEEN_WEBHOOK_ALLOW and are ready.",
+			})
+		case w.State == "failing" && strings.HasPrefix(w.LastError.Error, "cannot ack") && pending[groupKey{w.Queue, w.Group}]:
+			c.add(Finding{
+				Kind: "failing", Severity: Error, Queue: w.Queue, Group: w.Group,
+				Problem: w.title() + " cannot store its acks, so it sends nothing until it can.",
+				Detail:  "Last error: " + shortened(w.LastError.Error),
+				Advice:  "The cause is in the database, and the log of the webhook's broker has it. A restart of that broker sends the unacknowledged messages again.",
 			})
 		// An endpoint that fails only now and then needs no attention, nor does one whose last message was skipped.
 		case w.State == "failing" && pending[groupKey{w.Queue, w.Group}] && list.readAt.Sub(w.LastSuccessAt) > c.MaxOverdue:

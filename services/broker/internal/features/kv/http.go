@@ -44,13 +44,13 @@ const (
 
 // Register adds the routes.
 func (a *Routes) Register() {
-	a.Handle(http.MethodPost, "/api/v1/kv", entry.WriteKeys, a.kvBatch).Finding(httpapi.Named)
+	a.Add(http.MethodPost, "/api/v1/kv", entry.WriteKeys, a.kvBatch).Finding(httpapi.Named)
 	// Never add a literal segment in the position of the key: it would hide the key with that name.
 	a.AddRead("/api/v1/kv/:ns/*", entry.Read, a.kvGet).Finding(httpapi.Named)
 	a.Add(http.MethodPut, "/api/v1/kv/:ns/*", entry.WriteKeys, a.kvPut).Finding(httpapi.Named)
 	a.Add(http.MethodDelete, "/api/v1/kv/:ns/*", entry.DeleteItem, a.kvDelete).Finding(httpapi.Named)
 	a.Read("/api/v1/resources/kv/namespaces", entry.Read, a.kvNamespaces).Finding(httpapi.Listed)
-	a.Handle(http.MethodPost, "/api/v1/resources/kv/list", entry.Read, a.kvList).Finding(httpapi.Named)
+	a.Add(http.MethodPost, "/api/v1/resources/kv/list", entry.Read, a.kvList).Finding(httpapi.Named)
 }
 
 // kvBatch handles POST /api/v1/kv.
@@ -66,10 +66,8 @@ func (a *Routes) kvBatch(c *httpapi.Exchange) error {
 	if err != nil {
 		return badKVBody(err)
 	}
-	if ops.Deletes {
-		if err := noQuery(c); err != nil {
-			return err
-		}
+	if err := noQuery(c); err != nil {
+		return err
 	}
 	c.Warn(warnings)
 	if err := c.Call.CheckKeyOperations(ops.Array); err != nil {

@@ -85,7 +85,7 @@ func (a *Routes) queueList() httpapi.Handler {
 
 // listQueues responds with all queues.
 func (a *Routes) listQueues(c *httpapi.Exchange, p *wire.Fields) error {
-	cached := p.WordOr("stats", "live", "live", "cached") == "cached"
+	cached := p.Word("stats", "live", "cached") == "cached"
 	return c.Procedure("queue list", func(ctx context.Context) (store.RawJSON, error) {
 		return a.Queues.ListQueues(ctx, c.Call.Tenant, cached)
 	})

@@ -190,7 +190,7 @@ func (a *Routes) messageVolume(c *httpapi.Exchange, p *wire.Fields) error {
 	width := time.Hour
 	f := store.TimeseriesFilter{
 		Queue: p.Name("queue", wire.KindQueue), Namespace: p.Name("namespace", wire.KindNamespace), Task: p.Name("task", wire.KindTask),
-		Interval: p.WordOr("interval", "hour", "hour", "minute", "day"),
+		Interval: p.Word("interval", "hour", "minute", "day"),
 	}
 	switch f.Interval {
 	case "minute":

@@ -30,11 +30,11 @@ var totals = [...]struct { //nolint:gochecknoglobals // a constant
 	value      func(*store.WorkerMetrics) int64
 }{
 	{"queen.cluster.push_requests", "Push requests of all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.PushRequests }},
-	{"queen.cluster.push_messages", "Messages stored by all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.PushMessages }},
+	{"queen.cluster.push_messages", "Messages stored by all brokers and sweepers since installation.", func(w *store.WorkerMetrics) int64 { return w.PushMessages }},
 	{"queen.cluster.pop_requests", "Pop requests of all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.PopRequests }},
 	{"queen.cluster.pop_messages", "Messages delivered by all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.PopMessages }},
 	{"queen.cluster.ack_requests", "Requests with acks of all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.AckRequests }},
-	{"queen.cluster.ack_messages", "Acks processed by all brokers since installation, including rejected ones.", func(w *store.WorkerMetrics) int64 { return w.AckSuccess + w.AckFailed }},
+	{"queen.cluster.ack_messages", "Acks of all brokers since installation that had an effect.", func(w *store.WorkerMetrics) int64 { return w.AckSuccess }},
 	{"queen.cluster.transactions", "Transactions of all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.Transactions }},
 	{"queen.cluster.db_errors", "Failed database calls of all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.DatabaseErrors }},
 	{"queen.cluster.dlq", "Messages that all brokers have dead-lettered since installation.", func(w *store.WorkerMetrics) int64 { return w.DeadLetters }},

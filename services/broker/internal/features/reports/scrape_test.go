@@ -127,7 +127,7 @@ func TestDatabaseValuesAreExported(t *testing.T) {
 		got := b.collect(t)
 		require.Equal(t, 17, b.db.maxQueues)
 		for name, want := range map[string]float64{
-			"queen.cluster.push_messages scope=cluster": 7, "queen.cluster.ack_messages scope=cluster": 5, "queen.cluster.dlq scope=cluster": 2,
+			"queen.cluster.push_messages scope=cluster": 7, "queen.cluster.ack_messages scope=cluster": 4, "queen.cluster.dlq scope=cluster": 2,
 			"queen.cluster.db_errors scope=cluster": 3, "queen.cluster.pop_messages scope=cluster": 0,
 			"queen.cluster.ack result=success,scope=cluster": 4, "queen.cluster.ack result=failed,scope=cluster": 1,
 			"queen.queue.push_messages_per_minute queue=q": 60, "queen.queue.metrics_age queue=q": 30, "queen.queue.parked_consumers queue=q": 0.5,

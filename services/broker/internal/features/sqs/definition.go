@@ -1,9 +1,11 @@
 package sqs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/queenmq/queen/pkg/store"
@@ -32,22 +34,32 @@ func definedAttributes(q *store.SQSQueue) map[string]string {
 	return defined
 }
 
-// Define creates or adopts a queue, or replaces its attributes and tags. The retention period and the delay of a
-// FIFO queue are options too, so they keep their values unless they are named.
+// Define creates or adopts a queue, or replaces its attributes and tags. An empty value selects an attribute's default.
 func (s *Service) Define(ctx context.Context, call *entry.Call, name string, d Definition) error {
 	if err := call.Enter(entry.Configure); err != nil {
 		return err
 	}
+	wanted := map[string]string{}
+	for attribute, value := range d.Attributes {
+		wanted[attribute] = cmp.Or(value, queueAttributes[attribute].initial)
+	}
 	err := s.update(ctx, call, name, func(q *store.SQSQueue) (map[string]string, error) {
 		q.Tags = map[string]string{}
-		return changedAttributes(definedAttributes(q), d.Attributes, q.FIFO), addTags(q, d.Tags)
+		return changedAttributes(definedAttributes(q), wanted, q.FIFO), addTags(q, d.Tags)
 	})
 	if !errors.Is(err, errNoQueue) {
 		return err
 	}
 	attributes := map[string]string{attrFIFO: strconv.FormatBool(isFIFO(name))}
-	maps.Copy(attributes, d.Attributes)
+	maps.Copy(attributes, wanted)
 	return s.CreateQueue(ctx, call, name, attributes, d.Tags)
+}
+
+// survivesOmission reports whether an attribute protects messages, so that only a request that names it changes it.
+// queenctl has a copy of this rule for its dry runs.
+func survivesOmission(name string, fifo bool) bool {
+	return slices.Contains([]string{attrRetention, attrRedrive, attrRedriveAllow}, name) ||
+		fifo && slices.Contains([]string{attrDelay, attrByContent, attrScope}, name)
 }
 
 // changedAttributes returns what to set for present to become wanted. It leaves out the values that stay, which may
@@ -55,7 +67,7 @@ func (s *Service) Define(ctx context.Context, call *entry.Call, name string, d D
 func changedAttributes(present, wanted map[string]string, fifo bool) map[string]string {
 	set := map[string]string{}
 	for name := range present {
-		if _, named := wanted[name]; !named && name != attrRetention && (name != attrDelay || !fifo) {
+		if _, named := wanted[name]; !named && !survivesOmission(name, fifo) {
 			set[name] = queueAttributes[name].initial
 		}
 	}

@@ -79,7 +79,7 @@ func readDefinition(body []byte) (Definition, wire.Warnings, error) {
 	return d, f.Warnings(), f.Err()
 }
 
-// readTexts reads an object of strings. Numbers and booleans count as their text.
+// readTexts reads an object of strings. Numbers and booleans count as their text, and an attribute that is null as empty.
 func readTexts(f *wire.Fields, member string) map[string]string {
 	var values map[string]jsontext.Value
 	if f.Given(member) && (len(f.Raw(member)) > maxMemberBytes || json.Unmarshal(f.Raw(member), &values) != nil) {
@@ -88,7 +88,9 @@ func readTexts(f *wire.Fields, member string) map[string]string {
 	texts := map[string]string{}
 	for name, value := range values {
 		text := string(value)
-		if kind := value.Kind(); kind != '0' && kind != 't' && kind != 'f' && (kind != '"' || json.Unmarshal(value, &text) != nil) {
+		if kind := value.Kind(); kind == 'n' && member == "attributes" {
+			text = ""
+		} else if kind != '0' && kind != 't' && kind != 'f' && (kind != '"' || json.Unmarshal(value, &text) != nil) {
 			f.Reject(member, "%.100q must have a string; write a policy as its JSON text", name)
 		}
 		texts[name] = text

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -90,6 +91,36 @@ func parsePolicy(text string) (policy map[string]any, err error) {
 	return policy, nil
 }
 
+// parseGrants accepts a policy that only grants. Brokers do not evaluate policies, so one that restricts would protect nothing.
+func parseGrants(text string) (map[string]any, error) {
+	policy, err := parsePolicy(text)
+	if err != nil {
+		return nil, err
+	}
+	only := func(members map[string]any, names ...string) bool {
+		return !slices.ContainsFunc(slices.Collect(maps.Keys(members)), func(name string) bool { return !slices.Contains(names, name) })
+	}
+	grants := only(policy, "Version", "Id", "Statement")
+	for _, statement := range statementsOf(policy) {
+		members, _ := statement.(map[string]any)
+		grants = grants && members["Effect"] == "Allow" && only(members, "Sid", "Effect", "Principal", "Action", "Resource")
+	}
+	if !grants {
+		return nil, errors.New("policies are not enforced, so only statements with the Effect Allow and a Sid, Principal, Action and Resource are accepted; " +
+			"restrict an access key with its role and queues instead")
+	}
+	return policy, nil
+}
+
+// statementsOf returns the statements of a policy, which has a single one without a list.
+func statementsOf(policy map[string]any) []any {
+	statements, isList := policy["Statement"].([]any)
+	if !isList && policy["Statement"] != nil {
+		return []any{policy["Statement"]}
+	}
+	return statements
+}
+
 // sameValue reports whether two valid values of an attribute mean the same.
 func sameValue(name, a, b string) bool {
 	if name == attrRedrive {
@@ -107,7 +138,7 @@ var grantable = []string{
 	"*", "SendMessage", "ReceiveMessage", "DeleteMessage", "ChangeMessageVisibility", "GetQueueAttributes", "GetQueueUrl", "ListDeadLetterSourceQueues", "PurgeQueue",
 }
 
-// AddPermission adds a statement to the Policy of a queue, which is stored but never enforced.
+// AddPermission adds a statement to the Policy of a queue, which is stored but gives no access key any right.
 func (s *Service) AddPermission(ctx context.Context, call *entry.Call, queue, label string, accounts, actions []string) error {
 	return s.editStatements(ctx, call, queue, label, func(statements []any, at int) ([]any, error) {
 		switch {
@@ -151,10 +182,7 @@ func (s *Service) editStatements(ctx context.Context, call *entry.Call, queue, l
 		if err != nil {
 			return nil, err
 		}
-		statements, _ := policy["Statement"].([]any)
-		if single, ok := policy["Statement"].(map[string]any); ok {
-			statements = []any{single}
-		}
+		statements := statementsOf(policy)
 		statements, err = edit(statements, slices.IndexFunc(statements, func(statement any) bool {
 			members, _ := statement.(map[string]any)
 			return members["Sid"] == label

@@ -52,7 +52,7 @@ var queueAttributes = map[string]queueAttribute{
 	attrWait:         {initial: "0", parse: number(0, maxWaitSeconds)},
 	attrMaxBytes:     {initial: "1048576", parse: number(1024, MaxMessageBytes)},
 	attrRetention:    {initial: "345600", parse: number(60, maxRetentionSeconds)},
-	attrPolicy:       {parse: asSent(parsePolicy)},
+	attrPolicy:       {parse: asSent(parseGrants)},
 	attrRedrive:      {parse: asSent(parseRedrive)},
 	attrRedriveAllow: {parse: asSent(parseRedriveAllow)},
 	attrManagedKey:   {initial: "false", parse: boolean},

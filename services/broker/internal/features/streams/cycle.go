@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"math"
 	"time"
 
 	"github.com/google/uuid"
@@ -65,7 +64,28 @@ func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub strin
 	if out.Code == "" {
 		c.complete(&out)
 	}
-	return c.response(&out), nil
+	resp = c.response(&out)
+	return resp, c.keepFailed(ctx, &req, &resp)
+}
+
+// keepFailed stores a dead letter if a later ack has passed the message of a cycle that reports a failure, or whose writes
+// were rolled back for its ack. No delivery follows for that message.
+func (c *cycle) keepFailed(ctx context.Context, req *CycleRequest, resp *wire.CycleResponse) error {
+	a := req.Ack
+	if a == nil || a.TransactionID == "" || a.OK && (resp.Code != store.StreamAckRejected || len(req.StateOps)+len(req.Sinks) == 0) {
+		return nil
+	}
+	stored, err := c.Acks.KeepFailed(ctx, c.request.Tenant, []wire.AckItem{{
+		PartitionID: req.PartitionID.String(), Group: req.Group, LeaseID: a.LeaseID, TransactionID: a.TransactionID,
+		Offset: a.Offset, HasOffset: a.HasOffset, Status: wire.AckFailed,
+	}})
+	switch {
+	case stored && resp.Success:
+		resp.Ack.DLQ = true
+	case stored:
+		resp.Code, resp.Error = store.StreamAckRejected, settle.TextOvertaken
+	}
+	return c.failure(err)
 }
 
 func (c *cycle) lease() settle.Lease {
@@ -143,13 +163,13 @@ func (c *cycle) complete(out *store.CycleResult) {
 	batch.Count(&tally)
 	if out.Ack != nil {
 		acked := collector.Counts{AckSuccess: int64(out.Ack.Count)}
-		if !r.Ack.OK {
-			acked.AckFailed = int64(r.Ack.Count)
+		if !r.Ack.OK { // as for a plain ack, only the first message fails, and the others come again
+			acked.AckSuccess = 1
 		}
 		tally.Add(collector.Queue(r.Tenant, out.Queue), &acked)
 		if out.Ack.Released {
 			c.Registry.Released(r.PartitionID, r.Group, r.Worker)
-			c.Announcer.Released(r.Tenant, r.PartitionID, r.Group, r.Worker, out.Queue, out.Partition, r.Ack.OK)
+			c.Announcer.Released(r.Tenant, r.PartitionID, r.Group, r.Worker, out.Queue, out.Partition, r.Ack.OK && !out.Ack.Partial)
 		}
 	}
 	c.Counters.AddTally(&tally, &collector.Counts{Transactions: 1})
@@ -174,8 +194,7 @@ func (c *cycle) response(out *store.CycleResult) wire.CycleResponse {
 	return resp
 }
 
-// CycleRequest is a cycle with what the database needs to recognise a repeat. wire.CycleRequest is
-// released, and gets no new fields.
+// CycleRequest is a cycle with what the database needs to recognise a repeat.
 type CycleRequest struct {
 	wire.CycleRequest
 	ackIdentity []byte // for store.CycleAck.Hash
@@ -185,12 +204,6 @@ type CycleRequest struct {
 const (
 	offsetAt      = 16 // after the hash of the transaction id
 	identityBytes = offsetAt + 8
-)
-
-//nolint:gochecknoglobals // constants
-var (
-	ackName    = wire.NewNames("ack")
-	offsetName = wire.NewNames("offset")
 )
 
 // ReadCycle reads the body of a cycle.
@@ -205,8 +218,8 @@ func ReadCycle(body []byte, keys *entry.DigestKeys) (CycleRequest, wire.Warnings
 		hash := segment.Hash(id)
 		copy(req.ackIdentity, hash[:])
 	}
-	if ack := wire.ReadObject(wire.ReadObject(body, ackName).Raw("ack"), offsetName); ack.Given("offset") {
-		binary.BigEndian.PutUint64(req.ackIdentity[offsetAt:], uint64(ack.Int("offset", 0, 0, math.MaxInt))) // wire.ReadCycle has checked it
+	if cycle.Ack.HasOffset {
+		binary.BigEndian.PutUint64(req.ackIdentity[offsetAt:], uint64(cycle.Ack.Offset))
 	} else if !cycle.ReleaseLease && len(cycle.StateOps)+len(cycle.Sinks) > 0 {
 		// A cycle that writes nothing gets no digest: a filter sends the same one for each message that it drops.
 		req.ackIdentity = append(req.ackIdentity, keys.Digests(body)...)

@@ -48,7 +48,7 @@ func (a *Routes) Register() {
 func (a *Routes) registerStreamQuery(c *httpapi.Exchange) error {
 	q, err := httpapi.ParseStrict(c, func(body []byte) (wire.StreamQuery, error) {
 		q, warnings, err := wire.ReadStreamQuery(body)
-		c.Warn(warnings) // also with an error, because a missing member may be a misspelled one
+		c.Warn(warnings)
 		return q, err
 	})
 	if err != nil {

@@ -50,7 +50,7 @@ type Timers interface {
 // Register adds the routes.
 func (a *Routes) Register() {
 	a.addScheduleRoutes()
-	a.Handle(http.MethodPost, "/api/v1/timers", entry.WriteTimers, a.applyTimers).Finding(httpapi.Named)
+	a.Add(http.MethodPost, "/api/v1/timers", entry.WriteTimers, a.applyTimers).Finding(httpapi.Named)
 	a.AddRead("/api/v1/timers/:queue", entry.Read, a.listTimers).Size = limits.Medium
 	a.ReadWith("/api/v1/resources/timers", entry.Read, wire.NewNames("after", "limit"), a.listTimerQueues).Finding(httpapi.Listed)
 	a.ReadWith("/api/v1/resources/timers/stuck", entry.Read, wire.NewNames("queue", "limit"), a.listStuckTimers).Finding(httpapi.Listed)
@@ -103,7 +103,7 @@ func (a *Routes) applyTimers(c *httpapi.Exchange) error {
 	if err != nil {
 		return timersBodyError(err)
 	}
-	if problem := httpapi.UnwantedQuery(c); problem != "" && ops.Deletes {
+	if problem := httpapi.UnwantedQuery(c); problem != "" {
 		return rejectTimers(reasonBadQuery, "%s", problem)
 	}
 	c.Warn(warnings)
@@ -261,7 +261,7 @@ func timerName(kind, called, value string) error {
 func timersQuery(c *httpapi.Exchange, names *wire.Names) (*wire.Fields, error) {
 	values, err := c.Query()
 	if err == nil {
-		q := wire.ReadQuery(values, names)
+		q := wire.ReadQuery(values, names.Lenient()) // those of a deletion are Strict
 		if err = q.Err(); err == nil {
 			return q, nil
 		}

@@ -20,9 +20,14 @@ import (
 // The errors of this package.
 var (
 	// ErrWebhookGroup rejects a client's pop of a group that has a webhook.
-	ErrWebhookGroup = &entry.Error{Kind: entry.KindConflict, Text: "a webhook delivers the messages of this consumer group; pop with another group, or delete the webhook", Code: "webhook_group"}
+	ErrWebhookGroup = &entry.Error{Kind: entry.KindConflict, Text: "a webhook delivers the messages of this consumer group; pop with another group", Code: "webhook_group"}
 	// ErrDisabled rejects a write or a test delivery on a broker that may connect nowhere.
 	ErrDisabled = &entry.Error{Kind: entry.KindForbidden, Text: "webhooks are off; set QUEEN_WEBHOOK_ALLOW on the brokers to the address ranges that they may connect to, or to public", Code: "webhooks_disabled"}
+
+	errNoStart = &entry.Error{
+		Kind: entry.KindInvalid, Code: "webhook_start_required",
+		Text: `the queue has stored messages, so a new webhook needs subscriptionMode: "all" to send them too, or "new" to leave them out`,
+	}
 
 	errNoWebhook = &entry.ResultError{Reason: entry.ErrNotFound, Result: store.RawJSON(`{"error":"Webhook not found"}`)}
 )
@@ -66,6 +71,9 @@ func (a *Admin) Put(ctx context.Context, call *entry.Call, queue, group string, 
 		if put, status, err = a.tryPut(ctx, key, r); err != nil {
 			return PutResult{}, err
 		}
+	}
+	if status == store.WebhookNeedsStart {
+		return PutResult{}, errNoStart
 	}
 	if status == store.WebhookOverLimit {
 		return PutResult{}, &entry.Error{

@@ -27,5 +27,8 @@
 // maintenance take effect by then without further checks. It also makes partitions take turns, and limits
 // what is sent again after a crash. demand sizes the pops so that little is handed back.
 //
+// An ack that the database fails is repeated, and its lease renewed, until it is stored. The runner sends
+// nothing meanwhile.
+//
 // The database applies the retry options when it gets a failed ack (log_group_options_v1).
 package webhooks

@@ -35,7 +35,7 @@ func newMetrics(meter metric.Meter, s *Service) *metrics {
 	running := g.Int("queen.webhooks.running", "", "Webhooks that this broker runs.")
 	unassigned := g.Int("queen.webhooks.unassigned", "", "Webhooks of active tenants that no broker runs.")
 	inFlight := g.Int("queen.webhook.requests_in_flight", "", "Requests of webhooks that are under way.")
-	failing := g.Int("queen.webhook.failing", "", "1 for a webhook of this broker whose last attempt failed, by tenant, queue and group.")
+	failing := g.Int("queen.webhook.failing", "", "1 for a webhook of this broker whose last attempt failed or whose acks fail, by tenant, queue and group.")
 	g.Observe(func(_ context.Context, o meters.Observer) {
 		runners, requests, failed := s.totals()
 		o.Int(running, runners)
@@ -60,7 +60,7 @@ func (s *Service) totals() (runners, inFlight int64, failing []store.WebhookKey)
 	for _, r := range s.runners {
 		if p := r.status.read(); !p.stopped {
 			runners, inFlight = runners+1, inFlight+int64(p.InFlight)
-			if p.Failing {
+			if p.Failing || p.acksFail {
 				failing = append(failing, r.key)
 			}
 		}

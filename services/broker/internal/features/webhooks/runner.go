@@ -132,14 +132,14 @@ func (r *runner) step(ctx, ackCtx context.Context) bool {
 	now, stopping := time.Now(), r.stopping.Load()
 	r.wakeAt = time.Time{}
 	r.follow()
-	if stopping || r.pausing || r.endpoint == nil {
+	if stopping || r.pausing || r.endpoint == nil || !r.acks.failedAt.IsZero() {
 		r.pops.endWait()
 		r.handBackReady()
 	} else {
 		r.sendReady(ctx, now)
 		r.popIfNeeded(ctx, now)
 	}
-	if len(r.batches) > 0 {
+	if len(r.leases) > 0 {
 		if !now.Before(r.checkAt) {
 			r.checkAt = now.Add(checkEvery)
 			r.trimOverdue(now)
@@ -149,7 +149,7 @@ func (r *runner) step(ctx, ackCtx context.Context) bool {
 	}
 	r.flushAcks(ackCtx, now)
 	r.memory.set(r.memoryFor(0))
-	return !stopping || r.tasks > 0
+	return !stopping || r.tasks > 0 || len(r.acks.items) > 0 && ackCtx.Err() == nil
 }
 
 // follow switches to the latest revision. That may have repaired the webhook, so earlier failures no longer slow it down.

@@ -2,10 +2,14 @@ package webhooks
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 const (
@@ -20,6 +24,9 @@ const (
 	ackRetryPause  = 500 * time.Millisecond
 )
 
+// ackError begins the error of a failed ack. The findings recognize it.
+const ackError = "cannot ack: "
+
 // handBack ends a lease without using a retry.
 var handBack = wire.AckItem{Status: wire.AckRetry}
 
@@ -28,6 +35,8 @@ type acks struct {
 	items   []wire.AckItem
 	due     time.Time // zero without items
 	running bool
+	// failedAt is zero unless the last call has left items to repeat. Nothing is sent meanwhile.
+	failedAt time.Time
 	// The memory of the items, and of those in the running call.
 	bytes, runningBytes int64
 }
@@ -36,7 +45,7 @@ func (a *acks) add(item wire.AckItem) {
 	a.items, a.bytes = append(a.items, item), a.bytes+int64(messageBytes+len(item.TransactionID))
 }
 
-// messageLease is the lease of one pop.
+// messageLease is the lease of one pop. It is renewed until its acks are stored, so that no message is sent twice.
 type messageLease struct {
 	batches int // that are not finished
 	renewAt time.Time
@@ -53,9 +62,7 @@ func (r *runner) finish(b *batch, rest wire.AckItem) {
 	if r.batches[b.partitionID] == b {
 		delete(r.batches, b.partitionID)
 	}
-	if r.leases[b.lease].batches--; r.leases[b.lease].batches == 0 {
-		delete(r.leases, b.lease)
-	}
+	r.leases[b.lease].batches--
 }
 
 func (r *runner) flushAcks(ctx context.Context, now time.Time) {
@@ -63,32 +70,64 @@ func (r *runner) flushAcks(ctx context.Context, now time.Time) {
 	if len(items) > 0 && r.acks.due.IsZero() {
 		r.acks.due = now.Add(ackLinger)
 	}
-	switch {
-	case len(items) == 0, r.acks.running:
+	switch retryAt := r.acks.failedAt.Add(ackRetryPause); {
+	case len(items) == 0, r.acks.running, ctx.Err() != nil:
+	case now.Before(retryAt):
+		r.wakeBy(retryAt)
 	case len(r.ready) > 0 && len(items) < ackBatch && now.Before(r.acks.due):
 		r.wakeBy(r.acks.due)
 	default:
-		r.acks = acks{running: true, runningBytes: r.acks.bytes}
+		r.acks = acks{running: true, runningBytes: r.acks.bytes, failedAt: r.acks.failedAt}
 		r.async(func() func() {
-			r.ack(ctx, items)
-			return func() { r.acks.running, r.acks.runningBytes = false, 0 }
+			again, failure := r.ack(ctx, items)
+			return func() { r.acked(ctx, again, failure) }
 		})
 	}
 }
 
-// ack repeats a call that changed nothing for as long as its leases can last. The engine logs and counts the
-// items that fail. Their messages are delivered again.
-func (r *runner) ack(ctx context.Context, items []wire.AckItem) {
-	ctx, cancel := context.WithTimeout(ctx, messageLeaseSeconds*time.Second)
-	defer cancel()
-	for ctx.Err() == nil {
-		call := r.Gate.Begin(r.caller)
-		_, err := r.Consumer.Ack(ctx, call, wire.AckRequest{Items: items})
-		call.End(ctx)
-		if err == nil || store.Suspended(err) {
-			return
+// ack returns the items that must be repeated, and the error of one of them or else of a rejected item.
+func (r *runner) ack(ctx context.Context, items []wire.AckItem) (again []wire.AckItem, failure string) {
+	call := r.Gate.Begin(r.caller)
+	defer call.End(ctx)
+	results, err := r.Consumer.Ack(ctx, call, wire.AckRequest{Items: items})
+	switch {
+	case store.Suspended(err):
+		return nil, ""
+	case err != nil:
+		return items, dbcall.ErrorText(err)
+	}
+	for i, res := range results {
+		switch {
+		case res.Success:
+		case settle.CodeOf(res.Error) == "unavailable":
+			again, failure = append(again, items[i]), res.Error
+		case failure == "" && items[i].Status == wire.AckCompleted:
+			failure = res.Error // the endpoint may get this message again
 		}
-		time.Sleep(ackRetryPause)
+	}
+	return again, failure
+}
+
+// acked applies the result of ack.
+func (r *runner) acked(ctx context.Context, again []wire.AckItem, failure string) {
+	items, repeats := slices.Concat(again, r.acks.items), !r.acks.failedAt.IsZero()
+	r.acks = acks{due: r.acks.due}
+	open := map[string]bool{}
+	for _, item := range items {
+		r.acks.add(item)
+		open[item.LeaseID] = true
+	}
+	maps.DeleteFunc(r.leases, func(id string, l *messageLease) bool { return l.batches == 0 && !open[id] })
+	fails := len(again) > 0
+	if fails {
+		r.acks.failedAt = time.Now()
+	}
+	if fails != repeats {
+		r.report(func(p *progress) { p.acksFail = fails })
+	}
+	// The repetitions of one ack must not displace the other recent errors.
+	if failure != "" && (!fails || !repeats) {
+		r.reportError(ctx, errorEntry{Error: ackError + failure})
 	}
 }
 

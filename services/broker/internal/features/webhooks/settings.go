@@ -118,10 +118,13 @@ func isPort(text string) bool {
 	return err == nil && port > 0
 }
 
+// readSubscriptionMode returns "" without the member. webhook_put_v1 then decides.
 func readSubscriptionMode(f *wire.Fields) string {
 	switch f.Word("subscriptionMode", wire.ModeNew, wire.ModeAll, "latest", "new-only", "earliest", "from_beginning") {
 	case wire.ModeAll, "earliest", "from_beginning":
 		return wire.ModeAll
+	case "":
+		return ""
 	}
 	return wire.ModeNew
 }
@@ -133,7 +136,7 @@ const oldSecretSigns = 24 * time.Hour
 type Settings struct {
 	URL              string              `json:"url"`
 	HeaderNames      []string            `json:"headers"`
-	SubscriptionMode string              `json:"subscriptionMode"`
+	SubscriptionMode string              `json:"subscriptionMode,omitempty"`
 	TimeoutMs        int                 `json:"timeoutMs"`
 	Concurrency      int                 `json:"concurrency"`
 	RatePerSecond    *float64            `json:"ratePerSecond"`

@@ -24,6 +24,7 @@ type progress struct {
 
 	nextRequest time.Time
 	stopped     bool
+	acksFail    bool // it is stored as Failing, which a successful request would end
 }
 
 // errorEntry is a failure. Only that of a request has a message.
@@ -102,6 +103,7 @@ func (s *status) report(id uuid.UUID, key *envelope.Key) (r store.WebhookReport,
 		return r, false
 	}
 	p := s.progress
+	p.Failing = p.Failing || p.acksFail
 	p.RecentErrors = slices.Clone(p.RecentErrors)
 	for i := range p.RecentErrors {
 		if e := &p.RecentErrors[i]; e.Response != "" && key != nil {
