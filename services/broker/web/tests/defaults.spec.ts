@@ -29,7 +29,8 @@ async function call(page: Page, method: string, path: string, data?: object) {
 
 // The overview of a broker without tenancy counts the queues of all tenants.
 test.afterEach(async ({ request }) => {
-  for (const queue of ["old", "new"]) await request.delete(`/api/v1/resources/queues/${queue}`, { failOnStatusCode: true });
+  for (const queue of ["old", "new", "jobs"])
+    await request.delete(`/api/v1/resources/queues/${queue}`, { failOnStatusCode: true });
 });
 
 const push = (page: Page, queue: string) => call(page, "POST", "push", { items: [{ queue, payload: 1 }] });
@@ -43,21 +44,24 @@ function recommendedInManual(): Record<string, unknown> {
   return (JSON.parse(body) as { options: Record<string, unknown> }).options;
 }
 
-test("a tip leads to the manual's recommended set, which new queues get and an existing one can take", async ({ page }) => {
+test("a tip names a queue without a retry delay, and new and existing queues get the manual's recommended set", async ({
+  page,
+}) => {
   const main = page.getByRole("main");
+  await call(page, "POST", "configure", { queue: "old", options: { retryLimit: 3, retryDelay: 0 } });
   await push(page, "old");
   await page.goto("/");
   const verdict = page.getByRole("region", { name: "Verdict" });
-  await expect(verdict.getByRole("listitem")).toContainText([/^Tip.*"old".*press “Use the recommended set”/]);
+  await expect(verdict.getByRole("listitem")).toContainText([/^Tip.*"old".*“Retry delay” to/]);
   await expect(verdict.getByRole("heading")).toHaveText("All is well");
   await expect(verdict).not.toContainText("queenctl");
-  await verdict.getByRole("link", { name: "without any delay" }).click();
 
+  await page.goto(address("defaults"));
   await expect(main).toContainText("No defaults are set");
-  await act(page, main, "Use the recommended set", /none → 2 s.*older than 7 d are deleted once/, "The defaults were saved.");
+  await act(page, main, "Use the recommended set", /no limit → 5.*older than 7 d are deleted once/, "The defaults were saved.");
   await expect(page.getByRole("region", { name: "Your defaults" })).toContainText("These include the recommended set");
   await expectAccessible(page);
-  expect(await stored(page)).toEqual({ ...recommendedInManual(), retryDelayActive: true });
+  expect(await stored(page)).toEqual(recommendedInManual());
   await push(page, "new");
   expect(await optionsOf(page, "new")).toMatchObject(recommendedInManual());
 
@@ -65,6 +69,7 @@ test("a tip leads to the manual's recommended set, which new queues get and an e
   await expect(page.getByLabel("Retry limit")).toHaveValue("3");
   await expect(option(page, "retryLimit")).toContainText("Default: 10");
   await expect(option(page, "retryDelay")).toContainText("Default: 2 s");
+  await page.getByLabel("Retry delay", { exact: true }).fill("2000");
   await page.getByRole("button", { name: "Fill in the defaults" }).click();
   await act(page, main, "Save changes", "This deletes messages.", "The options were saved.");
   expect(await optionsOf(page, "old")).toMatchObject(recommendedInManual());
@@ -80,9 +85,9 @@ test("a tip leads to the manual's recommended set, which new queues get and an e
 
 test("the form changes single defaults, keeps the others, and removes them all", async ({ page }) => {
   const main = page.getByRole("main");
-  await call(page, "PUT", "queue-defaults", { options: { retryLimit: 7, retryDelay: 500, maxSize: 5, maxSizeActive: false } });
+  await call(page, "PUT", "queue-defaults", { options: { retryLimit: 7, retryDelay: 500, maxSize: 5 } });
   await page.goto(address("defaults"));
-  await expect(option(page, "retryLimit")).toContainText("Built in: 3");
+  await expect(option(page, "retryLimit")).toContainText("Built in: 10");
   await page.getByLabel("Lease time").fill("0");
   await expect(main).toContainText("Enter a whole number from 1 to");
   await page.getByLabel("Lease time").fill("300");
@@ -94,11 +99,11 @@ test("the form changes single defaults, keeps the others, and removes them all",
 
   await call(page, "PUT", "queue-defaults", { options: { ...(await stored(page)), task: "meanwhile" } });
   await act(page, main, "Save changes", "not set → 5 min", "The defaults were saved.");
-  expect(await stored(page)).toEqual({ leaseTime: 300, retryLimit: 7, maxSize: 9, task: "meanwhile" });
+  expect(await stored(page)).toEqual({ leaseTime: 300, retryLimit: 7, retryDelay: 0, maxSize: 9, task: "meanwhile" });
 
   await act(page, main, "Remove defaults", "Existing queues do not change", "New queues get the built-in ones.");
   await expect(main).toContainText("No defaults are set");
-  await expect(page.getByLabel("Retry limit")).toHaveValue("3");
+  await expect(page.getByLabel("Retry limit")).toHaveValue("10");
   expect(await stored(page)).toEqual({});
 });
 

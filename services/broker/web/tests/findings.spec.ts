@@ -75,7 +75,7 @@ test("advice names buttons instead of commands and routes", async ({ page }) => 
       "Open the partition. Press “Retry” after a repair, or “Skip” to dead-letter the message.",
       "To end that, press “Resume” under “Switches” in “System”.",
       "To go on, open the group and press “Resume”, there or in a paused partition.",
-      /^Open “Queue defaults”/,
+      /^In the “Options” of each queue, set “Retry limit” to 10/,
     ]);
   } finally {
     await api.post("/api/v1/system/ephemeral", { enabled: true });

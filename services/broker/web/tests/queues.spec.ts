@@ -79,7 +79,7 @@ test("the editor keeps what is typed, sends only that, and shows warnings", asyn
   const { dialog, confirm } = await open(page, "Save changes");
   const sent = page.waitForRequest(/configure/);
   await confirm();
-  const options = { retryDelay: 1000, retryDelayActive: true, completedRetentionSeconds: 60 };
+  const options = { retryDelay: 1000, completedRetentionSeconds: 60 };
   expect((await sent).postDataJSON()).toEqual({ queue, mode: "merge", options });
   await expect(dialog).toContainText(/completedRetentionSeconds: .*retentionEnabled/i);
   expect((await detail(queue)).options).toMatchObject({ ...options, leaseTime: 45 });

@@ -131,7 +131,9 @@ test("a group and a queue link to their webhooks, and count them before a deleti
   const dialog = page.getByRole("dialog");
   await api.push(queue, "ada", [1]);
   await api.pop(queue, "ada", "workers");
-  await Promise.all(["audit", "billing", "mail"].map((group) => put(queue, group, { url: endpoint.url })));
+  await Promise.all(
+    ["audit", "billing", "mail"].map((group) => put(queue, group, { url: endpoint.url, subscriptionMode: "new" })),
+  );
 
   await page.goto(address("group", { queue, group: "workers" }));
   await page.getByRole("button", { name: "Delete" }).click();

@@ -121,6 +121,7 @@ export interface paths {
          *     An entry without records has reached the end only if its offset equals `highWatermark`. One that cannot be read has an `error`:
          *
          *     - `UNKNOWN_TOPIC_OR_PARTITION`: the queue does not exist. Create it if you want to wait for its first message.
+         *     - `PARTITION_REPLACED`: the partition with the entry's `partitionId` was removed, and offsets start again. Continue at `logStartOffset`, with the `partitionId` of this result if it has one.
          *     - `OFFSET_OUT_OF_RANGE`: continue at `logStartOffset` or `highWatermark`.
          *     - `encryption_key_missing`, `segment_corrupt`: the message at the offset cannot be read. The records before it were returned.
          *
@@ -149,7 +150,7 @@ export interface paths {
         /**
          * Acknowledge one message
          * @description Moves the cursor of the group, so all earlier messages of the partition are acknowledged
-         *     too. A rejected acknowledgement is also a 200.
+         *     too. If one of those is then reported as not completed, it becomes a dead letter. A rejected acknowledgement is also a 200.
          */
         post: operations["ack"];
         delete?: never;
@@ -333,8 +334,8 @@ export interface paths {
         put?: never;
         /**
          * Write state, push to sinks and acknowledge the source in one transaction
-         * @description An ack that is `completed` moves the cursor past the whole batch, whatever `count` says, unless `release_lease` is false. The lease then
-         *     stays until a later cycle ends it. With any other status, state and sink messages are committed and the batch is delivered again, without using a retry.
+         * @description An ack that is `completed` moves the cursor to the message that it names, or else past the whole batch. The lease ends, unless `release_lease` is false.
+         *     With `retry`, state and sink messages are committed and the batch is delivered again. `failed` is the same for a cycle that writes nothing, and a 400 for any other. Neither uses a retry.
          *
          *     A partial ack without an `offset` means the message that is `count` places after the cursor, if it has the `transactionId`, and otherwise
          *     the first unacknowledged one that has it. If it names no single message, the broker compares the request with the latest 64 of the lease.
@@ -362,13 +363,13 @@ export interface paths {
         put?: never;
         /**
          * Create a queue, or set its options
-         * @description Replaces all options, so an omitted option gets its default. With `mode: merge` an omitted
-         *     option keeps its value, and only `null` selects the default. Those of `/api/v1/queue-defaults` come before
-         *     the built-in ones. Options may be given next to `queue` if there is no `options` object.
+         * @description Replaces all options, so an omitted option gets its default. But an omission never starts or shortens a retention, and ends no protection: an existing
+         *     queue keeps `partitionIdleSeconds`, halting, `maxSize`, `maxDeliveries`, dead letters and a longer dedup window.
+         *     With `mode: merge` every omitted option keeps its value. In both modes `null` selects the default. Those of `/api/v1/queue-defaults` come before
+         *     the built-in ones. Options may be given next to `queue` if there is no `options` object. An unknown member or option is a 400.
          *
-         *     An omitted option can switch off halting, a limit or retention. The response then has a warning and `switchedOff`, and the
-         *     broker logs it; to avoid both, send the default or `null`. Options without effect get a warning too: `priority`, `ttl`, an inactive
-         *     `retryDelay` or `maxSize`, and a retention time without `retentionEnabled`. Other brokers see a change with the next hint, or within 30 seconds.
+         *     An option that has no effect beside the others gets a warning, such as a retention time without `retentionEnabled`.
+         *     Other brokers see a change with the next hint, or within 30 seconds.
          *
          *     A broker without a key rejects switching `encryptionEnabled` on. This call never switches it off, also not in a new queue whose defaults
          *     have it: `false` and `null` get a warning.
@@ -546,7 +547,8 @@ export interface paths {
         /**
          * Make a queue an SQS queue, or replace its attributes and tags
          * @description It creates or adopts the queue as CreateQueue does, also on a broker without the SQS port. An omitted attribute
-         *     returns to its default, except `MessageRetentionPeriod` and the `DelaySeconds` of a FIFO queue.
+         *     returns to its default, except `MessageRetentionPeriod`, `RedrivePolicy`, `RedriveAllowPolicy`, and a FIFO queue's `DelaySeconds`,
+         *     `ContentBasedDeduplication` and `DeduplicationScope`. `null` or `""` returns any attribute to its default.
          */
         put: operations["putSQSDefinition"];
         post?: never;
@@ -795,8 +797,8 @@ export interface paths {
         put?: never;
         post?: never;
         /**
-         * Delete a group
-         * @description Its webhooks are deleted too. The next pop of the group starts it afresh. An unknown group is not an error.
+         * Delete a group from all queues
+         * @description Its webhooks are deleted too. In each queue, a consumer that still runs then gets the stored messages again. An unknown group is not an error.
          */
         delete: operations["deleteGroup"];
         options?: never;
@@ -1196,11 +1198,11 @@ export interface paths {
         /**
          * Replay the dead letters of a queue
          * @description Replays those that match the filters, oldest first and in offset order within a partition.
-         *     Without `onlyGroup`, every group receives them, and a message that several groups gave up is replayed once. Each
+         *     Each goes to the group that gave it up, and the groups take turns. If all groups receive them, a message that several groups gave up is replayed once. Each
          *     batch is stored in the transaction that deletes its dead letters, so repeat a call that failed.
          *
          *     Repeat the call until `remaining` is 0. Each call counts all matches, so give a large backlog a large `limit`. Concurrent calls
-         *     neither lose nor duplicate a message, and the dedup window and `maxSize` do not apply. With `onlyGroup`, which excludes `toQueue`, the groups take turns.
+         *     neither lose nor duplicate a message, and the dedup window and `maxSize` do not apply.
          */
         post: operations["redriveDeadLetters"];
         delete?: never;
@@ -1243,7 +1245,7 @@ export interface paths {
          * @description Atomically appends it to a partition as a new message with the transaction id `dlq:<id>`
          *     and deletes the dead letter. Dead letters of timers cannot be replayed.
          *
-         *     If the outcome is unknown, the call is safe to repeat. In a group that conflates, a replay with `onlyGroup` comes after the newest
+         *     If the outcome is unknown, the call is safe to repeat. In a group that conflates, a replay for that group alone comes after the newest
          *     pending push, and any other supersedes the pushes before it.
          */
         post: operations["replayDeadLetter"];
@@ -2175,7 +2177,7 @@ export interface paths {
          * Push to an ephemeral queue
          * @description Stores all messages or none, in the memory of one broker. Creates the queue if necessary.
          *
-         *     A 503 has one of these codes. `ephemeral_unavailable`: the broker's memory is full. `owner_moved`: the brokers disagreed about the owner for a
+         *     A 503 has one of these codes. `ephemeral_unavailable`: the broker's memory is full, or another broker runs outside its mesh. `owner_moved`: the brokers disagreed about the owner for a
          *     second, and nothing was done. `ephemeral_forward_failed`: the owner did not respond, so a push that is sent again can be a duplicate.
          *     `ephemeral_disabled`: the switch is off.
          */
@@ -2681,7 +2683,7 @@ export interface paths {
          *     | `database` | It is unreachable, its disk is full, commits wait for a standby, or row-level security hides rows. | A table has row-level security. |
          *     | `max-size` | A queue rejects pushes. | |
          *     | `groups` | A partition is halted, or its lease keeps expiring. | A group is paused, or it or an unread queue lags. |
-         *     | `webhooks` | No broker runs one. | One with pending messages keeps failing. |
+         *     | `webhooks` | No broker runs one. | One with pending messages keeps failing, or cannot store its acks. |
          *     | `dead-letters` | | A queue has some. |
          *     | `retention` | | A queue without retention is large, or messages are kept past theirs. |
          *     | `staging`, `timers`, `schedules` | Work is overdue, as without a sweeper. | A timer or schedule is stuck. |
@@ -2689,7 +2691,7 @@ export interface paths {
          *     | `maintenance` | A maintenance mode is on. | |
          *     | `switches` | | Keys, timers or ephemeral queues are switched off. |
          *     | `spool` | | It holds messages, or could not take some. |
-         *     | `postgres` | | A session is blocked or idle in a transaction, a query has run for 15 minutes, or a table has 100,000 dead rows and more than live ones. |
+         *     | `postgres` | | A session is blocked or idle in a transaction, a backup holds its snapshot, another transaction has lasted for 15 minutes, or a table has 100,000 dead rows and more than live ones. |
          *     | `metrics` | An encryption key is missing, or new logins fail. | The spool could not drain a file, or commits bypass the named standbys. |
          *     | `tenants` | A split is unfinished, or the default tenant is suspended. | A suspension is incomplete. |
          *
@@ -3005,11 +3007,11 @@ export interface components {
             /** @description Absent or null in an idle flush, which needs no lease. */
             ack?: {
                 leaseId?: string;
-                /** @description A status other than `completed`, the default, or its synonyms releases the lease without completing a message. State and sink messages are still committed. */
+                /** @description A status other than `completed`, the default, or its synonyms releases the lease without completing a message. With `retry`, state and sink messages are still committed. With `failed` there must be none, and `dlq` is not allowed. */
                 status?: components["schemas"]["AckStatus"];
                 /** @description The default is 0. */
                 count?: number;
-                /** @description Of the last message acknowledged. In a partial ack it takes precedence over `count` and detects a repeated request. */
+                /** @description Of the last message acknowledged, or of the one that failed. In a partial ack it takes precedence over `count` and detects a repeated request. */
                 transactionId?: string;
                 /** @description The offset of the last message acknowledged. It tells a partial ack which message is meant if several have the same id. */
                 offset?: number;
@@ -3054,8 +3056,8 @@ export interface components {
                 success: true;
                 count: number;
                 lease_released: boolean;
-                /** @constant */
-                dlq: false;
+                /** @description The failure came after the ack of a later message, so its message is a dead letter. */
+                dlq: boolean;
             } | null;
         };
         Forbidden: {
@@ -3196,10 +3198,11 @@ export interface components {
             requireGrant: boolean;
             /** @description Changes with every start of the broker. */
             epoch: string;
-            /** @description After a change, whether it was stored. */
-            mirrored?: boolean;
-            error?: string;
-            detail?: string;
+            /**
+             * @description Present after a change.
+             * @constant
+             */
+            mirrored?: true;
         };
         NoLabels: {
             /** @constant */
@@ -3253,6 +3256,11 @@ export interface components {
             transactionId?: string | null;
             payload: components["schemas"]["AnyJSON"];
             headers?: components["schemas"]["SentHeaders"];
+            /**
+             * Format: uuid
+             * @description Delivered with the message. A delayed item cannot have one.
+             */
+            traceId?: string | null;
             /**
              * @description Milliseconds until the message is due. It then takes its place in the partition, and is deduplicated. It needs a
              *     sweeper, and a payload of at most 16 MiB. It excludes `deliverAt`.
@@ -3375,7 +3383,7 @@ export interface components {
             offset: number;
             /**
              * Format: uuid
-             * @description Set by a push in a transaction.
+             * @description As it was pushed.
              */
             traceId: string | null;
             data: components["schemas"]["AnyJSON"];
@@ -3442,7 +3450,7 @@ export interface components {
         /**
          * @description `completed` (or `success`, `acked`, `ok`) is the default and completes the message, `retry` delivers it again, `dlq`
          *     dead-letters it, and `failed` uses one of its retries. `unprocessable` halts the partition at once in a
-         *     queue that halts, and is `dlq` in any other. Any other word counts as `failed`, with a warning.
+         *     queue that halts, and is `dlq` in any other. An ack that has an `error` needs a status.
          * @enum {string|null}
          */
         AckStatus: "completed" | "failed" | "retry" | "dlq" | "unprocessable" | "success" | "acked" | "ok" | null;
@@ -3459,7 +3467,7 @@ export interface components {
          *     - `partition_halted`: the partition is halted at or before the message.
          *     - `message_given_up`: this or an earlier message has been given up, and is about to become a dead letter.
          *     - `message_unreadable`: the message cannot become a dead letter, because its segment is damaged or deleted.
-         *     - `not_leased`: in a transaction or a cycle, the message is not in a leased batch.
+         *     - `not_leased`: the group has not received the message or, in a transaction or a cycle, it is not in a leased batch.
          *     - `after_failure`: in a transaction, the message follows one that is not completed.
          *     - `unavailable`: the database failed, the broker is overloaded, or the tenant is suspended. The ack may have taken effect.
          * @enum {string}
@@ -3682,17 +3690,15 @@ export interface components {
             leaseTime?: number | null;
             /**
              * Format: int32
-             * @description How often a message is redelivered after failed, per group. The next failure gives it up. The built-in default is 3.
+             * @description How often a message is redelivered after failed, per group. The next failure gives it up. The built-in default is 10.
              */
             retryLimit?: number | null;
             /**
              * Format: int32
-             * @description How long the partition waits after a failed ack, if retryDelayActive is true. In whole milliseconds. The built-in default is 1000.
+             * @description How long the partition waits after a failed ack. 0 means not at all. In whole milliseconds. The built-in default is 2000.
              */
             retryDelay?: number | null;
-            /** @description Turns retryDelay on. If you omit it, a retryDelay other than 1000 sets it. The built-in default is false. */
-            retryDelayActive?: boolean | null;
-            /** @description Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter. The built-in default is 1. */
+            /** @description Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter. The built-in default is 2. */
             retryBackoff?: number | null;
             /**
              * Format: int32
@@ -3714,13 +3720,6 @@ export interface components {
              * @description With this many messages pending, pushes are rejected with 429. The limit is soft, and 0 means none. The built-in default is 0.
              */
             maxSize?: number | null;
-            /** @description false keeps maxSize from taking effect. Responses have it only then. The built-in default is true. */
-            maxSizeActive?: boolean | null;
-            /**
-             * Format: int32
-             * @description Has no effect. Use retentionSeconds or maxWaitTimeSeconds instead. In whole seconds. The built-in default is 3600.
-             */
-            ttl?: number | null;
             /**
              * Format: int32
              * @description Hides every message for this long after its push. For a delay per message, use a timer. In whole seconds. The built-in default is 0.
@@ -3748,7 +3747,7 @@ export interface components {
             maxWaitTimeSeconds?: number | null;
             /**
              * Format: int32
-             * @description Has no effect and may be negative. Use fairnessWeights or separate queues instead. The built-in default is 0.
+             * @description A pop by namespace or task takes from the queues with the highest priority first. The built-in default is 0.
              */
             priority?: number | null;
             /**
@@ -3784,20 +3783,33 @@ export interface components {
             fairnessWeights?: {
                 [key: string]: number;
             } | null;
+            /**
+             * Format: int32
+             * @deprecated
+             * @description Is not stored. Any value but 0 and 3600 is rejected, unless the request's maxWaitTimeSeconds or retentionSeconds deletes messages by that age.
+             */
+            ttl?: number | null;
+            /**
+             * @deprecated
+             * @description false sets retryDelay to 0.
+             */
+            retryDelayActive?: boolean | null;
+            /**
+             * @deprecated
+             * @description false sets maxSize to 0.
+             */
+            maxSizeActive?: boolean | null;
         } | null;
         QueueOptions: {
             leaseTime: number;
             retryLimit: number;
             retryDelay: number;
-            retryDelayActive: boolean;
             retryBackoff: number;
             retryMaxDelay: number;
             maxDeliveries: number;
             /** @enum {string} */
             onExhausted: "dlq" | "halt";
             maxSize: number;
-            maxSizeActive?: boolean;
-            ttl: number;
             delayedProcessing: number;
             windowBuffer: number;
             retentionSeconds: number;
@@ -3815,6 +3827,16 @@ export interface components {
             fairnessWeights: {
                 [key: string]: number;
             };
+            /**
+             * @deprecated
+             * @description Only in the response to a request that has it.
+             */
+            ttl?: number;
+            /**
+             * @deprecated
+             * @description True in a read if there is a retryDelay. Older libraries need it.
+             */
+            retryDelayActive?: boolean;
         };
         LabelledQueueOptions: components["schemas"]["QueueOptions"] & {
             namespace: string;
@@ -3837,11 +3859,7 @@ export interface components {
             /** @constant */
             storage: "segments";
             options: components["schemas"]["QueueOptions"];
-            /** @description The previous values of the options for halting, limits and retention that the request switched off by omitting them. */
-            switchedOff?: components["schemas"]["QueueOptionsRequest"];
-            /** @description The retention periods that now delete messages of an existing queue sooner, because the tenant's defaults apply to omitted options. */
-            switchedOn?: components["schemas"]["QueueOptionsRequest"];
-            /** @description The options in `switchedOff` and `switchedOn`, and those that were accepted and have no effect. */
+            /** @description The options that were accepted and have no effect. */
             warnings?: components["schemas"]["OptionWarning"][];
         };
         EncryptionEnded: {
@@ -4152,6 +4170,11 @@ export interface components {
                  * @description The first offset to read.
                  */
                 offset: number;
+                /**
+                 * Format: uuid
+                 * @description The partition that the offset belongs to: the `partitionId` of an earlier result, or the `id` from `/api/v1/partitions/changed`. Store it with the offset.
+                 */
+                partitionId?: string | null;
                 /** @description Limits the JSON of this entry's records, except for the first one. The default is 1 MiB. Lowered to 16 MiB. */
                 maxBytes?: number | null;
             }[];
@@ -4181,8 +4204,13 @@ export interface components {
              * @description The lowest offset that can be read. Absent for an unknown queue.
              */
             logStartOffset?: number;
+            /**
+             * Format: uuid
+             * @description Absent while the partition does not exist. A partition that is removed and created again gets another id.
+             */
+            partitionId?: string;
             /** @enum {string} */
-            error?: "UNKNOWN_TOPIC_OR_PARTITION" | "OFFSET_OUT_OF_RANGE" | "segment_corrupt" | "encryption_key_missing";
+            error?: "UNKNOWN_TOPIC_OR_PARTITION" | "PARTITION_REPLACED" | "OFFSET_OUT_OF_RANGE" | "segment_corrupt" | "encryption_key_missing";
             /** @description The cause of the error in words. */
             detail?: string;
         };
@@ -4475,9 +4503,12 @@ export interface components {
                     leaseTime: number;
                     retryLimit: number;
                     retryDelay: number;
+                    /**
+                     * @deprecated
+                     * @description Has no meaning.
+                     */
                     ttl: number;
                     maxQueueSize: number;
-                    retryDelayActive?: boolean;
                     retryBackoff?: number;
                     retryMaxDelay?: number;
                     maxDeliveries?: number;
@@ -5002,7 +5033,7 @@ export interface components {
             queueName: string;
         };
         SeekRequest: {
-            /** @description Takes precedence over a timestamp. Any other two targets are an error. */
+            /** @description Two targets are an error. */
             toEnd?: boolean | null;
             /** @description Goes to the first retained message. */
             toStart?: boolean | null;
@@ -5253,8 +5284,11 @@ export interface components {
             consumerGroup: string | null;
         };
         /**
-         * @description Only the group of the dead letter receives the replay, in the same queue and partition. Other groups, SQS consumers
-         *     and fetches neither get it nor count it. A message from `queen.send` or a schedule has reached no group, and goes to all.
+         * @description With `true`, only the group of the dead letter receives the replay. Other groups, SQS consumers and fetches neither get it nor
+         *     count it. With `false`, all groups of the destination receive it, including those that have handled the original.
+         *
+         *     The default is `true`. For another queue it is `false`, unless the groups that failed are named and all read that queue, or another named group reads both.
+         *     A message from `queen.send` or a schedule has reached no group, and always goes to all.
          */
         OnlyGroup: boolean;
         /** @description In a replayed dead letter, the message that it repeats. After several replays, that is the first. */
@@ -5270,7 +5304,7 @@ export interface components {
             toQueue: string;
             dryRun: boolean;
             /**
-             * @description Present if the request had it.
+             * @description Present if each message is for the group that gave it up.
              * @constant
              */
             onlyGroup?: true;
@@ -5289,7 +5323,7 @@ export interface components {
                 keyMissing: number;
                 /** @description Damaged or too large. A dry run does not detect these. */
                 unreadable: number;
-                /** @description With `onlyGroup`, their group no longer reads the queue. Absent if there are none. */
+                /** @description They are for their own group, which does not read the destination. Absent if there are none. */
                 groupDeleted?: number;
             };
         };
@@ -5584,9 +5618,12 @@ export interface components {
                 leaseTime: number | null;
                 retryLimit: number | null;
                 priority: number | null;
+                /**
+                 * @deprecated
+                 * @description Has no meaning.
+                 */
                 ttl: number | null;
                 retryDelay: number | null;
-                retryDelayActive?: boolean;
                 retryBackoff?: number;
                 retryMaxDelay?: number;
                 maxDeliveries?: number;
@@ -5713,7 +5750,7 @@ export interface components {
             forever?: true;
             /** @description Version that the key must have; 0 for no key. */
             expect?: number;
-            /** @description Rolls back the whole request unless this operation is applied. The default is false. */
+            /** @description Rolls back the whole request unless this operation is applied. The default is true for a write that can be refused in a transaction with acks, pushes or timers, and otherwise false. */
             required?: boolean;
             delta?: number;
             min?: number;
@@ -5981,9 +6018,9 @@ export interface components {
             next?: components["schemas"]["Next"];
         };
         SQSDefinition: {
-            /** @description The names and values of Amazon's SetQueueAttributes. */
+            /** @description The names and values of Amazon's SetQueueAttributes. Only a request has null. */
             attributes?: {
-                [key: string]: string;
+                [key: string]: string | null;
             };
             tags?: {
                 [key: string]: string;
@@ -6009,7 +6046,7 @@ export interface components {
                 [key: string]: string | null;
             } | null) | string[];
             /**
-             * @description Where a new group starts. The default is `new`.
+             * @description Where a new group starts. It is required if the queue has stored messages, also delayed ones (400, code `webhook_start_required`). Otherwise the default is `all`. An existing group keeps its position.
              * @enum {string|null}
              */
             subscriptionMode?: "new" | "all" | null;
@@ -6077,7 +6114,7 @@ export interface components {
             oldSecretExpiresAt: string | null;
             /**
              * @description The first that applies. `paused` if the group is, by a user or by a 410; `unassigned` if no broker runs
-             *     the webhook; `failing` if its last attempt failed.
+             *     the webhook; `failing` if its last attempt failed, or while its acks fail.
              * @enum {string}
              */
             state: "paused" | "unassigned" | "failing" | "active";
@@ -6094,7 +6131,7 @@ export interface components {
             /** @description Newest first. */
             recentErrors: components["schemas"]["WebhookError"][];
         };
-        /** @description `partition`, `offset` and `attempt` are null for an error outside a request, such as a failed pop. */
+        /** @description `partition`, `offset` and `attempt` are null for an error outside a request, such as a failed pop or ack. */
         WebhookError: {
             /** Format: date-time */
             at: string;
@@ -6158,8 +6195,11 @@ export interface components {
             quotaHot: number;
         };
         SwitchesSet: components["schemas"]["Switches"] & {
-            /** @description The change was stored. Otherwise other processes do not see it. */
-            mirrored: boolean;
+            /**
+             * @description The change was stored.
+             * @constant
+             */
+            mirrored: true;
         };
         Enabled: {
             enabled: boolean;
@@ -6187,8 +6227,11 @@ export interface components {
         MaintenanceSet: {
             maintenanceMode: boolean;
             bufferedMessages: number;
-            /** @description Whether the flag was stored. Otherwise it applies to this broker only. */
-            bufferHealthy: boolean;
+            /**
+             * @description The change was stored.
+             * @constant
+             */
+            bufferHealthy: true;
             message: string;
         };
         PopMaintenance: {
@@ -6466,7 +6509,7 @@ export interface components {
             };
         };
         /**
-         * @description Ephemeral queues are switched off (`ephemeral_disabled`), memory or the database is missing (`ephemeral_unavailable`),
+         * @description Ephemeral queues are switched off (`ephemeral_disabled`), memory or the database is missing, or another broker runs outside the mesh (`ephemeral_unavailable`),
          *     the queue is moving (`owner_moved`), or its owner did not respond (`ephemeral_forward_failed`).
          */
         EphemeralUnavailable: {
@@ -6496,7 +6539,7 @@ export interface components {
                 "application/json": components["schemas"]["AtAddress"];
             };
         };
-        /** @description With `onlyGroup`, the group of the dead letter no longer reads the queue (code `group_deleted`). The dead letter stays. */
+        /** @description The replay is for the group of the dead letter, which does not read the destination (code `group_deleted`). The dead letter stays. */
         GroupDeleted: {
             headers: {
                 [name: string]: unknown;
@@ -6681,14 +6724,14 @@ export interface components {
                 "application/json": components["schemas"]["Refusal"];
             };
         };
-        /** @description The change could not be stored in the database and applies to this broker only. */
+        /** @description The database did not confirm the change (code `switch_not_stored`). No broker applies a change that is not stored, so repeat the request. */
         SwitchNotStored: {
             headers: {
                 "Retry-After": components["headers"]["RetryAfter"];
                 [name: string]: unknown;
             };
             content: {
-                "application/json": (components["schemas"]["Error"] & components["schemas"]["SwitchesSet"]) | (components["schemas"]["Error"] & components["schemas"]["MaintenanceSet"]) | (components["schemas"]["Error"] & components["schemas"]["PopMaintenance"]) | components["schemas"]["NotAdmitted"];
+                "application/json": components["schemas"]["Error"];
             };
         };
         /** @description The result, or the failed precondition of a required write. */
@@ -6837,11 +6880,11 @@ export interface components {
         consumerGroup: string;
         /**
          * @description Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
-         *     `earliest`, `from_beginning` and, with a warning, any other word start with the oldest message. The default is the
-         *     broker's `DEFAULT_SUBSCRIPTION_MODE`.
+         *     `earliest` and `from_beginning` start with the oldest message. The default is the broker's
+         *     `DEFAULT_SUBSCRIPTION_MODE`. The default group always starts with the oldest, so `new` needs a `consumerGroup`.
          */
         subscriptionMode: "all" | "new" | "earliest" | "from_beginning" | "new-only" | "latest";
-        /** @description `now`, or the time at which a new group starts. It takes precedence over the mode. An invalid value is a 400. */
+        /** @description `now`, or the time at which a new group starts. It takes precedence over the mode, and needs a `consumerGroup`. */
         subscriptionFrom: string;
         /**
          * @description Whether the group gets only the newest message of each partition. The group's first pop of a
@@ -6990,11 +7033,11 @@ export interface operations {
                 consumerGroup?: components["parameters"]["consumerGroup"];
                 /**
                  * @description Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
-                 *     `earliest`, `from_beginning` and, with a warning, any other word start with the oldest message. The default is the
-                 *     broker's `DEFAULT_SUBSCRIPTION_MODE`.
+                 *     `earliest` and `from_beginning` start with the oldest message. The default is the broker's
+                 *     `DEFAULT_SUBSCRIPTION_MODE`. The default group always starts with the oldest, so `new` needs a `consumerGroup`.
                  */
                 subscriptionMode?: components["parameters"]["subscriptionMode"];
-                /** @description `now`, or the time at which a new group starts. It takes precedence over the mode. An invalid value is a 400. */
+                /** @description `now`, or the time at which a new group starts. It takes precedence over the mode, and needs a `consumerGroup`. */
                 subscriptionFrom?: components["parameters"]["subscriptionFrom"];
                 /**
                  * @description Whether the group gets only the newest message of each partition. The group's first pop of a
@@ -7060,11 +7103,11 @@ export interface operations {
                 consumerGroup?: components["parameters"]["consumerGroup"];
                 /**
                  * @description Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
-                 *     `earliest`, `from_beginning` and, with a warning, any other word start with the oldest message. The default is the
-                 *     broker's `DEFAULT_SUBSCRIPTION_MODE`.
+                 *     `earliest` and `from_beginning` start with the oldest message. The default is the broker's
+                 *     `DEFAULT_SUBSCRIPTION_MODE`. The default group always starts with the oldest, so `new` needs a `consumerGroup`.
                  */
                 subscriptionMode?: components["parameters"]["subscriptionMode"];
-                /** @description `now`, or the time at which a new group starts. It takes precedence over the mode. An invalid value is a 400. */
+                /** @description `now`, or the time at which a new group starts. It takes precedence over the mode, and needs a `consumerGroup`. */
                 subscriptionFrom?: components["parameters"]["subscriptionFrom"];
                 /**
                  * @description Whether the group gets only the newest message of each partition. The group's first pop of a
@@ -7123,11 +7166,11 @@ export interface operations {
                 consumerGroup?: components["parameters"]["consumerGroup"];
                 /**
                  * @description Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
-                 *     `earliest`, `from_beginning` and, with a warning, any other word start with the oldest message. The default is the
-                 *     broker's `DEFAULT_SUBSCRIPTION_MODE`.
+                 *     `earliest` and `from_beginning` start with the oldest message. The default is the broker's
+                 *     `DEFAULT_SUBSCRIPTION_MODE`. The default group always starts with the oldest, so `new` needs a `consumerGroup`.
                  */
                 subscriptionMode?: components["parameters"]["subscriptionMode"];
-                /** @description `now`, or the time at which a new group starts. It takes precedence over the mode. An invalid value is a 400. */
+                /** @description `now`, or the time at which a new group starts. It takes precedence over the mode, and needs a `consumerGroup`. */
                 subscriptionFrom?: components["parameters"]["subscriptionFrom"];
                 /**
                  * @description The consumer's process handles other messages at the same time. An expiry of this lease then counts
@@ -10276,6 +10319,7 @@ export interface operations {
                     "application/json": components["schemas"]["StatsRefreshed"];
                 };
             };
+            400: components["responses"]["BadRequest"];
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
@@ -11634,7 +11678,6 @@ export interface operations {
                     acks: {
                         id: string;
                         /**
-                         * @description Any other word counts as `failed`, with a warning.
                          * @default completed
                          * @enum {string}
                          */
@@ -11889,16 +11932,7 @@ export interface operations {
             415: components["responses"]["UnsupportedEncoding"];
             429: components["responses"]["Overloaded"];
             500: components["responses"]["Failure"];
-            /** @description The change could not be stored, and holds on this broker only. */
-            503: {
-                headers: {
-                    "Retry-After": components["headers"]["RetryAfter"];
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["EphemeralStatus"] | components["schemas"]["NotAdmitted"];
-                };
-            };
+            503: components["responses"]["SwitchNotStored"];
         };
     };
     listTenants: {

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useId } from "preact/hooks";
-import { parseExact } from "../api/json";
+import { keepsDigits, parseExact } from "../api/json";
 import { go, hrefWith, useRoute } from "../app/router";
 import { UnknownChoice } from "./Page";
 
@@ -57,6 +57,8 @@ export function FieldRow({ children }: { children: ComponentChildren }) {
 
 /** Parses the JSON in an input. `subject` begins the error, such as "The payload is". */
 export function parseField(subject: string, text = ""): unknown {
+  if (!keepsDigits && /(^|[:,[\s-])\d{16}/.test(text))
+    throw new Error(`${subject} not sent, because this browser would round a number in it.`);
   try {
     return parseExact(text);
   } catch (error) {

@@ -101,8 +101,13 @@ export default async function setUp(): Promise<() => Promise<void>> {
   try {
     const port = await freePort();
     const sqsPort = await freePort();
+    // The two brokers need a common mesh, or they reject ephemeral calls.
+    const meshPort = await freePort();
+    const meshSecret = randomBytes(32).toString("hex");
     const dev = start(["dev", "--dir", dir, "--port", port, "--sqs"], {
       QUEEN_SQS_PORT: sqsPort,
+      MESH_PORT: meshPort,
+      QUEEN_SYNC_SECRET: meshSecret,
       STATS_INTERVAL_MS: "1000",
       RETENTION_INTERVAL: "500",
       RETAINED_BYTES_INTERVAL_MS: "2000",
@@ -117,6 +122,9 @@ export default async function setUp(): Promise<() => Promise<void>> {
       JWT_ENABLED: "true",
       JWT_SECRET: secret,
       JWT_CLOCK_SKEW: "0",
+      QUEEN_MESH_PEERS: `127.0.0.1:${meshPort}`,
+      QUEEN_MESH_PORT: await freePort(),
+      QUEEN_SYNC_SECRET: meshSecret,
     });
     running.push(secure);
     const started: Stack = {
@@ -126,6 +134,10 @@ export default async function setUp(): Promise<() => Promise<void>> {
       secret,
       database,
     };
+    // Most tests fail a message only to get it again or to make a dead letter.
+    const body = JSON.stringify({ options: { retryLimit: 3, retryDelay: 0, retryBackoff: 1 } });
+    const stored = await fetch(`${started.url}/api/v1/queue-defaults`, { method: "PUT", body });
+    if (!stored.ok) throw new Error(await stored.text());
     process.env.QUEEN_TEST_STACK = JSON.stringify(started);
   } catch (error) {
     await tearDown();

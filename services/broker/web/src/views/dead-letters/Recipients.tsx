@@ -9,7 +9,8 @@ import "./dead-letters.css";
 import { parameters, type Selection } from "./selection";
 
 export interface Target {
-  onlyGroup?: true;
+  /** For another queue, the broker decides. */
+  onlyGroup?: boolean;
   toQueue?: string;
 }
 
@@ -54,7 +55,7 @@ export async function recipientFields(queue: string, groups?: string[]) {
         name="to"
         value="queue"
         label="Another queue"
-        help="All its groups receive the messages. Partitions keep their names."
+        help="All its groups receive the messages, unless that would give one of them a repeat. Partitions keep their names."
       />
       <div class="stack other-queue">
         <Field label="Name of the queue">
@@ -68,7 +69,7 @@ export async function recipientFields(queue: string, groups?: string[]) {
 
 export async function readTarget(values: Values): Promise<Target> {
   if (values.to === "group") return { onlyGroup: true };
-  if (values.to === "all") return {};
+  if (values.to === "all") return { onlyGroup: false };
   const toQueue = values.toQueue?.trim();
   if (!toQueue) throw new Error("Enter the name of a queue.");
   await checkTypedQueue(toQueue, values);

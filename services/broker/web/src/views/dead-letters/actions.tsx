@@ -70,7 +70,7 @@ export function RedriveMatches({ label, small, selection, cause }: MatchesProps)
             <p>
               This sends <strong>{counted(preview.replayed, "message")}</strong> to {target.toQueue ?? selection.queue} and
               deletes their dead letters. They go to the end of their partitions, after any newer messages.{" "}
-              {!target.onlyGroup && <strong>Every group of that queue receives them.</strong>}
+              {!preview.onlyGroup && <strong>Every group of that queue receives them.</strong>}
             </p>
             <NotSent result={preview} />
           </>
@@ -132,7 +132,11 @@ export function RedriveOne({ deadLetter }: { deadLetter: Schema<"DeadLetter"> })
       access="read-write"
       loadFields={() => recipientFields(queue, [consumerGroup])}
       describe={async (values) => {
-        const { onlyGroup, toQueue } = await readTarget(values);
+        const target = await readTarget(values);
+        const { toQueue } = target;
+        const { onlyGroup } = toQueue
+          ? await api.post("/api/v1/dlq/redrive", { body: { queue, consumerGroup, toQueue, dryRun: true } })
+          : target;
         return (
           <p>
             This sends <strong>1 message</strong> ({transactionId}) to {toQueue ?? queue} and deletes its dead letter. It goes to

@@ -6,7 +6,7 @@ import { parameters, type Selection } from "./selection";
 /** Each call counts all matches, so few large calls are quicker than many small ones. */
 const messagesPerCall = 10_000;
 
-export type Redriven = Pick<Schema<"Redriven">, "replayed" | "alreadyReplayed" | "remaining" | "skipped">;
+export type Redriven = Pick<Schema<"Redriven">, "replayed" | "alreadyReplayed" | "remaining" | "skipped" | "onlyGroup">;
 
 async function call(selection: Selection, target: Target, dryRun: boolean): Promise<Redriven> {
   const result = await api.post("/api/v1/dlq/redrive", {

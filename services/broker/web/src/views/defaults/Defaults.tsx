@@ -53,8 +53,8 @@ function Editor({ defaults }: { defaults: QueueDefaults }) {
           <Facts of={Object.fromEntries(set.map((option) => [option.label, inWords(option, saved(option.key))]))} />
         )}
         <p class="muted small">
-          {missing.length > 0 ? "The recommended set" : "These include the recommended set, which"} retries a failed message for
-          about a quarter of an hour, gives up one whose lease keeps expiring, and deletes consumed messages after a week.
+          {missing.length > 0 ? "The recommended set" : "These include the recommended set, which"} gives up a message whose lease
+          keeps expiring, and deletes consumed messages after a week.
         </p>
       </Card>
       <OptionEditor

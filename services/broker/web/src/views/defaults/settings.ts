@@ -8,9 +8,6 @@ export type QueueDefaults = Schema<"QueueDefaults">;
 
 /** The set that docs/reference/options.md recommends. A test compares the two. */
 export const recommended: Draft = {
-  retryLimit: "10",
-  retryDelay: "2000",
-  retryBackoff: "2",
   maxDeliveries: "5",
   retentionEnabled: "true",
   completedRetentionSeconds: "604800",
@@ -44,8 +41,6 @@ export async function changeDefaults(changed: Change[]): Promise<QueueDefaults> 
     const needed = key === "leaseTime" || key === "encryptionEnabled" || key in (present.installation ?? {});
     const unset = change.to === String(builtIn) && !needed;
     for (const [name, value] of Object.entries(request([change]))) options[name] = unset ? undefined : value;
-    // The editor hides this flag, and a limit that is entered must take effect.
-    if (key === "maxSize") options.maxSizeActive = undefined;
   }
   return api.put("/api/v1/queue-defaults", { body: { options } });
 }

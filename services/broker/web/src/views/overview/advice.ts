@@ -38,13 +38,15 @@ function steps({ kind, check, detail, partition }: Finding): string | undefined 
     case "dead-letters":
       return "Open them to see why. Then press “Redrive” or “Delete”.";
     case "no-retry-delay":
-      return "Open “Queue defaults” and press “Use the recommended set”. Then press “Fill in the defaults” in the “Options” of each existing queue.";
+      return "In the “Options” of each queue, set “Retry limit” to 10, “Retry delay” to 2,000 ms and “Backoff factor” to 2.";
     case "production":
-      return check === "defaults" ? "Open “Queue defaults” and press “Use the recommended set”." : undefined;
+      return check === "defaults"
+        ? "Open “Queue defaults”. Keep a retry delay there, and press “Use the recommended set”."
+        : undefined;
     case "no-retention":
       return "Open its retention and follow “Change”. Switch “Retention” on, and set “Maximum age once consumed”.";
     case "past-retention":
-      return "Consume them, open an abandoned group under “Held back” and press “Delete”, or set “Maximum age” in the queue's “Options”.";
+      return "Start the consumers. If a group will never read this queue again, open it under “Held back” and press “Delete”.";
     case "suspended":
       return "Unless a split is moving it, press “Resume” in “Tenants”.";
     case "suspending":

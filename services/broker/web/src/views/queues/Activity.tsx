@@ -32,7 +32,7 @@ export function Activity({ detail }: { detail: Schema<"QueueDetail"> }) {
   const rates = useQuery(() => recentRates(queue), [queue], 30);
   const recent = rates.error ? undefined : rates.data;
   const window = rates.error ? "loading failed" : "last 5 minutes";
-  const full = options.maxSize > 0 && options.maxSizeActive !== false && totals.pending >= options.maxSize;
+  const full = options.maxSize > 0 && totals.pending >= options.maxSize;
   return (
     <>
       {full && (

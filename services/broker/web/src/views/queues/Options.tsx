@@ -5,6 +5,7 @@ import { useAllowed } from "../../app/session";
 import { counted } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
 import { asDraft, readDefaults } from "../defaults/settings";
+import { activeRules } from "../retention/rules";
 import { EndEncryption } from "./actions";
 import { changes, inEffect, type Saved } from "./changes";
 import { useDraft } from "./draft";
@@ -20,6 +21,17 @@ export function Options({ detail }: { detail: Schema<"QueueDetail"> }) {
   const wanted = defaults ? asDraft(defaults) : {};
   const encrypts = detail.options.encryptionEnabled;
   if (encrypts) delete wanted.encryptionEnabled; // saving options never ends it
+  if (activeRules(detail.options).length > 0) {
+    // The defaults do not replace a queue's own retention.
+    delete wanted.retentionEnabled;
+    delete wanted.retentionSeconds;
+    delete wanted.completedRetentionSeconds;
+    delete wanted.maxWaitTimeSeconds;
+  } else if (wanted.retentionEnabled === "true") {
+    // Nor do they revive an age that has had no effect.
+    wanted.retentionSeconds ??= "0";
+    wanted.completedRetentionSeconds ??= "0";
+  }
   const differences = changes((key) => draft[key] ?? saved(key), wanted).length;
   return (
     <>

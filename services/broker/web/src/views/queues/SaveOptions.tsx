@@ -16,7 +16,10 @@ interface Props {
 
 export function SaveOptions({ shown, changed, onSaved }: Props) {
   const queue = shown.name;
-  const options = request(changed);
+  const edits = request(changed);
+  // The broker revives no age that a request omits, but this form has shown both.
+  const { retentionSeconds, completedRetentionSeconds } = shown.options;
+  const options = edits.retentionEnabled ? { retentionSeconds, completedRetentionSeconds, ...edits } : edits;
   return (
     <Action
       label="Save changes"

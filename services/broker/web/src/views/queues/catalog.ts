@@ -1,4 +1,4 @@
-// The options of a queue, as the editor explains them. priority and ttl have no effect and are left out.
+// The options of a queue, as the editor explains them. priority is left out, because only pops by label use it.
 
 import type { Schema } from "../../api/client";
 import { declared } from "./catalog.gen";

@@ -18,10 +18,8 @@ export interface Change {
 
 const largestInteger = 2 ** 31 - 1;
 
-/** The value that is in effect. Three options depend on a second member, which the editor does not show. */
+/** The value that is in effect. One option depends on a second member, which the editor does not show. */
 export function inEffect(stored: Stored, key: Option["key"]): string {
-  if (key === "retryDelay" && !stored.retryDelayActive) return "0";
-  if (key === "maxSize" && stored.maxSizeActive === false) return "0";
   if (key === "deadLetterQueue") return String(stored.deadLetterQueue || stored.dlqAfterMaxRetries);
   const value = stored[key];
   return typeof value === "object" ? weightsText(value) : String(value);
@@ -79,16 +77,6 @@ export function request(list: Change[]): NonNullable<Schema<"QueueOptionsRequest
   const entries = list.flatMap(({ option: { key, default: initial, weights }, to }): [string, unknown][] => {
     if (weights) return [[key, parseWeights(to)]];
     const value = typeof initial === "number" ? Number(to) : typeof initial === "boolean" ? to === "true" : to;
-    if (key === "retryDelay")
-      return value === 0
-        ? [
-            [key, 1000],
-            ["retryDelayActive", false],
-          ]
-        : [
-            [key, value],
-            ["retryDelayActive", true],
-          ];
     if (key === "deadLetterQueue")
       return [
         [key, value],

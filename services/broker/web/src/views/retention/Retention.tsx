@@ -116,7 +116,7 @@ function HeldBack({ queues }: { queues: Row[] }) {
       title="Held back"
       note={
         held.length > 0 &&
-        "These messages are old enough to be deleted once they are consumed. Open a group to move it to the end, or to delete it if it is abandoned."
+        "These messages are old enough to be deleted once they are consumed. Start the consumers of the group. If it will never read this queue again, open it and delete it from this queue."
       }
     >
       <Table
