@@ -37,8 +37,9 @@ func newAck(a *app) *cobra.Command {
 completes the earlier messages of its partition.
 
 With --failed, the first message of each partition uses a retry, and it and the
-later ones are delivered again. The exit code is 1 if the broker rejects an ack,
-for example because the lease has expired.`,
+later ones are delivered again. A message that the ack of a later one has already
+passed becomes a dead letter. The exit code is 1 if the broker rejects an ack, for
+example because the lease has expired.`,
 		Example: `  queenctl pop orders --cg billing -n 10 | tee done.jsonl | queenctl ack --batch -
   queenctl ack order-7 --partition-id "$PARTITION_ID" --lease-id "$LEASE_ID" --cg billing
   queenctl ack --batch batch.jsonl --failed --error "the card was declined"`,
@@ -54,7 +55,7 @@ for example because the lease has expired.`,
 			case failed:
 				ack.Status = client.AckFailed
 			}
-			s := &ackSender{app: a, failedIn: map[[2]string]bool{}}
+			s := &ackSender{app: a, returned: map[[3]string]bool{}}
 			if a.out.Structured() || !a.out.Tabular() && !a.flags.output.Quiet {
 				s.list = a.out.List()
 			}
@@ -83,9 +84,9 @@ type ackSender struct {
 	// list receives the results, unless only their counts are printed.
 	list    *output.List
 	pending []client.Ack
-	// failedIn holds the groups and partitions whose lease a failure has ended.
-	failedIn        map[[2]string]bool
-	acked, rejected int
+	// returned holds the leases that a failure has ended, whose other messages are delivered again.
+	returned              map[[3]string]bool
+	acked, rejected, dead int
 }
 
 // sendFile acknowledges the lines of a file. flags holds what the command line says about all of them.
@@ -136,13 +137,6 @@ func ackOfLine(record input.Record, flags client.Ack) (client.Ack, error) {
 }
 
 func (s *ackSender) add(ctx context.Context, ack client.Ack) error {
-	// The first failure already has the later messages of its partition delivered again.
-	if key := [2]string{ack.Group, ack.PartitionID}; ack.Status == client.AckFailed {
-		if s.failedIn[key] {
-			return nil
-		}
-		s.failedIn[key] = true
-	}
 	if len(s.pending) == ackBatchSize || len(s.pending) > 0 && s.pending[0].Group != ack.Group {
 		if err := s.flush(ctx); err != nil {
 			return err
@@ -152,21 +146,38 @@ func (s *ackSender) add(ctx context.Context, ack client.Ack) error {
 	return nil
 }
 
+func leaseOf(ack client.Ack) [3]string { return [3]string{ack.Group, ack.PartitionID, ack.LeaseID} }
+
+func asksAgain(ack client.Ack) bool {
+	return ack.Status == client.AckFailed || ack.Status == client.AckRetry
+}
+
+func tookEffect(r client.AckResult) bool { return r.Success && (r.Applied == nil || *r.Applied) }
+
 func (s *ackSender) flush(ctx context.Context) error {
-	results, err := s.app.client.Ack(ctx, s.pending...)
-	if s.pending = s.pending[:0]; results == nil {
+	acks := s.pending
+	results, err := s.app.client.Ack(ctx, acks...)
+	if s.pending = nil; results == nil {
 		return err
 	}
-	for _, r := range results {
+	for i, r := range results {
+		if tookEffect(r) && r.LeaseReleased && cmp.Or(acks[i].Status, client.AckCompleted) != client.AckCompleted {
+			s.returned[leaseOf(acks[i])] = true
+		}
+	}
+	for i, r := range results {
+		if r.DeadLettered {
+			s.dead++
+		}
 		switch {
+		case tookEffect(r), asksAgain(acks[i]) && s.returned[leaseOf(acks[i])] && (r.Success || r.Code == client.AckCodeLeaseLost):
+			s.acked++
 		case !r.Success:
 			s.rejected++
 			s.app.out.Warnf("%v", &client.ItemError{TransactionID: r.TransactionID, Message: r.Error, Detail: r.Detail})
-		case r.Applied != nil && !*r.Applied:
-			s.rejected++
-			s.app.out.Warnf("message %q: the ack had no effect, because the message is not leased", r.TransactionID)
 		default:
-			s.acked++
+			s.rejected++
+			s.app.out.Warnf("message %q: the ack had no effect, because the message is not leased or follows one that is not completed", r.TransactionID)
 		}
 		// The remaining acks are sent even if nobody reads their results.
 		if s.list != nil {
@@ -181,6 +192,9 @@ func (s *ackSender) flush(ctx context.Context) error {
 func (s *ackSender) finish(err error) error {
 	if s.acked+s.rejected == 0 {
 		return cmp.Or(err, errNothing)
+	}
+	if s.dead > 0 {
+		s.app.out.Notef("%d of the messages became dead letters; see 'queenctl dlq list'.", s.dead)
 	}
 	if err == nil && s.rejected > 0 {
 		err = usagef("the broker rejected %d of %d acks", s.rejected, s.acked+s.rejected)

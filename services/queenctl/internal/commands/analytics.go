@@ -103,15 +103,18 @@ func newAnalyticsSeries(a *app, series analyticsSeries, from, to *timeflag.Time)
 	cmd := &cobra.Command{Use: series.name, Short: series.short, Example: "  queenctl analytics " + series.name + ` --from "2h ago"`}
 	var queue string
 	if series.byQueue {
-		cmd.Flags().StringVar(&queue, "queue", "", "only this queue")
+		addNameFlag(cmd, &queue, "queue", "only this queue")
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !to.IsZero() && from.After(to.Time) {
 			return usagef("--from (%s) is after --to (%s)", from, to)
 		}
+		if err := a.checkNames(cmd.Context(), client.Scope{Queue: queue}); err != nil {
+			return err
+		}
 		points, err := a.get(cmd.Context(), series.path, queryOf("from", from.String(), "to", to.String(), "queue", queue))
 		if err != nil {
-			return a.explainNotFound(cmd.Context(), client.Scope{Queue: queue}, fmt.Errorf("read the statistics: %w", err))
+			return fmt.Errorf("read the statistics: %w", err)
 		}
 		defer a.noteTrend(gjson.ParseBytes(points))
 		return a.out.Rows(points, series.rows, series.columns...)

@@ -30,7 +30,7 @@ webhooks, as the documents of a file say.
 
   kind: QueueDefaults
   config:
-    retryDelay: 2000
+    maxDeliveries: 5
   ---
   kind: Queue            # the default
   name: orders
@@ -60,19 +60,21 @@ webhooks, as the documents of a file say.
     attributes: {VisibilityTimeout: 60}
     tags: {team: shop}
 
-A document replaces all options, so those that it omits return to their defaults. A
+A document replaces all options, so those that it omits return to their defaults. But that
+never starts or shortens a retention. A queue also keeps its halting, limits, dead letters
+and a longer dedup window until the document has another value for them, or null. So does
+an SQS queue with its retention period, redrive policies, and FIFO delay and deduplication. A
 Webhook without a secret keeps its own, or gets one that is printed once. start-at
 applies only to a new group; seek-to moves a group each time that the file is applied.
 
-QueueDefaults is applied first, and changes no queue that has no document. The options
-that SQS sets stay unless a document names them. Removing a document deletes nothing.
+QueueDefaults is applied first, and changes no queue that has no document. Removing a document deletes nothing.
 
 A webhook's URL, secret and header values are text, {env: NAME} or {file: PATH}, relative
 to the file. A file can thus send your secrets to its URL, so read it before you apply it.
 null keeps a stored URL or header. --dry-run cannot compare secrets and header values.
 
 All documents are checked before anything changes. The exit code is 4 if there are none.
-On a terminal, a change that deletes or skips stored messages needs --yes.
+A change that deletes or skips stored messages needs --yes.
 
 "queue export" and "webhook export" write such documents. apply also reads the
 output of "queue describe" and "webhook get".`,
@@ -97,7 +99,7 @@ output of "queue describe" and "webhook get".`,
 				}
 			}
 			if len(risks) > 0 && !dryRun {
-				err = a.exceptInScripts(confirm("%s", strings.Join(risks, "; and ")))
+				err = confirm("%s", strings.Join(risks, "; and "))
 			}
 			return a.runSteps(cmd.Context(), steps, dryRun, err)
 		},

@@ -117,7 +117,7 @@ func (a *app) confirmBench(ctx context.Context, config bench.Config, confirm con
 	case config.Delete && (stored > 0 || len(groups) > 0):
 		return confirm("delete queue %q with the %s and %s that it has now", config.Queue, output.Counted(stored, "message"), output.Counted(len(groups), "group"))
 	case stored > 0 || len(groups) > 0:
-		return a.exceptInScripts(confirm("leave %s in queue %q, which its consumers receive", output.Counted(config.Messages, "test message"), config.Queue))
+		return confirm("leave %s in queue %q, which its consumers receive", output.Counted(config.Messages, "test message"), config.Queue)
 	}
 	return nil
 }

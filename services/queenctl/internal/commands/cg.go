@@ -33,7 +33,7 @@ func newGroupList(a *app) *cobra.Command {
 		Example: `  queenctl cg list
   queenctl cg list --queue orders`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := a.tolerateUnknown(a.checkNames(cmd.Context(), client.Scope{Queue: queue})); err != nil {
+			if err := a.checkNames(cmd.Context(), client.Scope{Queue: queue}); err != nil {
 				return err
 			}
 			groups, err := a.get(cmd.Context(), liveGroupsRoute, nil)
@@ -155,13 +155,15 @@ func newGroupDelete(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete GROUP",
 		Short: "Delete a group, whose next pop starts it again",
-		Example: `  queenctl cg delete billing --yes
-  queenctl cg delete billing --queue orders --yes`,
+		Example: `  queenctl cg delete billing --queue orders --yes
+  queenctl cg delete billing --all-queues --yes`,
 		Args:              nameArgs(1, 1),
 		ValidArgsFunction: completeArgs(a.completeGroups),
 	}
 	confirm := addYes(cmd)
 	addNameFlag(cmd, &queue, "queue", "delete the group only from this queue")
+	all := cmd.Flags().Bool("all-queues", false, "delete the group although it reads several queues")
+	cmd.MarkFlagsMutuallyExclusive("queue", "all-queues")
 	metadata := cmd.Flags().Bool("metadata", true, "also delete the group's starting position, pauses and limits")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		scope := client.Scope{Queue: queue, Group: args[0]}
@@ -174,6 +176,13 @@ func newGroupDelete(a *app) *cobra.Command {
 		}
 		if err := a.tolerateUnknown(a.checkNames(cmd.Context(), scope)); err != nil {
 			return err
+		}
+		if queue == "" && !*all {
+			if scopes, err := a.groupScopes(cmd.Context(), "", scope.Group); err != nil {
+				return err
+			} else if len(scopes) > 1 {
+				return usagef("group %q reads %d queues, and its consumers would start again in each; add --queue or --all-queues", scope.Group, len(scopes))
+			}
 		}
 		deleted, err := a.client.DeleteGroup(cmd.Context(), scope.Group, client.DeleteGroupOptions{Queue: queue, KeepRegistration: !*metadata})
 		if err != nil {

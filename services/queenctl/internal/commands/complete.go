@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/tidwall/gjson"
 
+	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
 )
 
@@ -76,10 +77,23 @@ func (a *app) completeNamesAt(cmd *cobra.Command, route string, query url.Values
 	return slices.Compact(names), cobra.ShellCompDirectiveNoFileComp
 }
 
-// withQueueCommands adds subcommands whose first argument is a queue.
+// withQueueCommands adds subcommands whose first argument is a queue, which must exist or have timers unless the command is "set".
 func (a *app) withQueueCommands(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 	for _, sub := range subcommands {
-		sub.ValidArgsFunction = completeArgs(a.completeQueues)
+		if sub.ValidArgsFunction == nil {
+			sub.ValidArgsFunction = completeArgs(a.completeQueues)
+		}
+		run := sub.RunE
+		sub.RunE = func(sub *cobra.Command, args []string) error {
+			if sub.Name() == "set" {
+				a.warnIfUnknownQueue(sub.Context(), args[0])
+			} else if len(args) > 0 {
+				if err := a.checkNames(sub.Context(), client.Scope{Queue: args[0]}); err != nil {
+					return err
+				}
+			}
+			return run(sub, args)
+		}
 		cmd.AddCommand(sub)
 	}
 	return cmd

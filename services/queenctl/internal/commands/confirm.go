@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -28,13 +27,3 @@ func addYes(cmd *cobra.Command) confirmFunc {
 
 // interactive reports whether a person runs the command.
 func (a *app) interactive() bool { return a.stdinTerminal && a.stderrTerminal }
-
-// exceptInScripts turns a missing confirmation into a warning unless a person runs the command. It is
-// for effects that a script asks for by name, and that earlier releases carried out without --yes.
-func (a *app) exceptInScripts(err error) error {
-	if missing, ok := errors.AsType[unconfirmedError](err); ok && !a.interactive() {
-		a.warnIfAny("this will " + missing.effect + "; --yes confirms that, and is required on a terminal")
-		return nil
-	}
-	return err
-}

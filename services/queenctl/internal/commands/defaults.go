@@ -63,18 +63,18 @@ func newDefaultsSet(a *app) *cobra.Command {
 		Short:   "Change the defaults of new queues",
 		Long: `Change the defaults of new queues, with the flags of "queue configure". Options without
 a flag keep their defaults, and --reset returns one to the installation's or the built-in
-value. Only --encrypt=false ends encryption. Existing queues do not change until
-"defaults apply", or until a program configures them and omits these options.
+value. Only --encrypt=false ends encryption. Existing queues get them from
+"defaults apply". A program that configures a queue and omits an option gives it
+that default too, unless this would end a protection or change its retention.
 
---recommended retries a failed message for about a quarter of an hour, gives one up
-after 5 expired leases, and deletes a message when it is a week old and every group has
-completed it. Other flags take precedence over it.`,
+--recommended gives a message up after 5 expired leases, and deletes one when it is a
+week old and every group has completed it. Other flags take precedence over it.`,
 		Example: `  queenctl defaults set --recommended
   queenctl defaults set --recommended --completed-retention 30d
   queenctl defaults set --lease-time 2m --reset max-deliveries`,
 	}
 	decodeOptions := addOptionFlags(cmd, optionFlags)
-	recommended := cmd.Flags().Bool("recommended", false, "set the recommended back-off, delivery limit and retention")
+	recommended := cmd.Flags().Bool("recommended", false, "set the recommended delivery limit and retention")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var typed client.QueueOptions
 		if err := decodeOptions(&typed); err != nil {
@@ -137,9 +137,10 @@ func newDefaultsApply(a *app) *cobra.Command {
 		Use:   "apply [QUEUE...]",
 		Short: "Give existing queues the defaults",
 		Long: `Give the named queues, or all, the options that the defaults set. They replace a queue's
-own values of those options, except its labels and what SQS sets in an SQS queue.
+own values of those options, except its labels, its retention if it has one, and what SQS
+sets in an SQS queue.
 
-A retention also deletes the messages that are already stored, so the command shows the
+A first retention also deletes the messages that are already stored, so the command shows the
 changes and needs --yes. The exit code is 4 if there is no queue.`,
 		Example: `  queenctl defaults apply --dry-run
   queenctl defaults apply orders emails --yes`,

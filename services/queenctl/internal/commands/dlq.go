@@ -18,7 +18,7 @@ func newDLQ(a *app) *cobra.Command {
 		Use:   "dlq",
 		Short: "Inspect, replay and delete dead letters",
 		Example: `  queenctl dlq list orders
-  queenctl dlq redrive orders --only-group --dry-run`,
+  queenctl dlq redrive orders --dry-run`,
 	}
 	cmd.AddCommand(newDLQList(a), newDLQDescribe(a), newDLQRetry(a), newDLQDrain(a), newDLQRedrive(a))
 	return cmd
@@ -167,10 +167,10 @@ func newDLQRetry(a *app) *cobra.Command {
 		Use:     "retry [QUEUE] {ID | PARTITION_ID TXN}",
 		Aliases: []string{"replay"},
 		Short:   "Replay one dead letter",
-		Long: `Append a dead letter to its partition as a new message, and delete it. With --only-group,
-only the group that gave it up receives it. Otherwise every group of the queue does, and the
-command names those that get a repeat. Filters shorten the search for the dead letter.`,
-		Example: `  queenctl dlq retry orders 7c1d9a52-64e8-4b0f-9d33-a8f5e2c7b614 --only-group --yes
+		Long: `Append a dead letter to its partition as a new message, and delete it. Only the group that
+gave it up receives it. With --only-group=false every group does, as by default with a
+--to-queue that no other group of the queue reads. Filters shorten the search.`,
+		Example: `  queenctl dlq retry orders 7c1d9a52-64e8-4b0f-9d33-a8f5e2c7b614 --yes
   queenctl dlq retry 0198c3a2-7b1e-7c40-9d52-3f6a1e8b4c07 order-42 --dry-run`,
 		Args: nameArgs(1, 3),
 	}
@@ -178,15 +178,15 @@ command names those that get a repeat. Filters shorten the search for the dead l
 	addReplayFlags(cmd, &options)
 	dryRun := cmd.Flags().Bool("dry-run", false, "only show which dead letter would be replayed")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := checkReplayFlags(options); err != nil {
-			return err
-		}
 		found, err := a.findDeadLetter(cmd.Context(), flags.filter(), flags.address)
 		if err != nil {
 			return err
 		}
 		if found.Group == client.TimerGroup {
 			return usagef("dead letter %s is that of a timer, which cannot be replayed", found.ID)
+		}
+		if err := a.chooseReceivers(cmd.Context(), client.DeadLetterFilter{Queue: found.Queue, Group: found.Group}, &options); err != nil {
+			return err
 		}
 		if _, err := a.warnAboutReplay(cmd.Context(), found.Queue, []string{found.Group}, options); err != nil {
 			return err

@@ -1,27 +1,43 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/tidwall/gjson"
 
 	"github.com/queenmq/queen/pkg/client"
 )
 
 // addReplayFlags adds the flags that say who receives a replay.
-func addReplayFlags(cmd *cobra.Command, options *client.ReplayOptions) {
-	cmd.Flags().BoolVar(&options.OnlyGroup, "only-group", false, "deliver a message only to the group that gave it up")
-	addNameFlag(cmd, &options.Queue, "to-queue", "replay to this `queue`, which is created if needed")
+func addReplayFlags(cmd *cobra.Command, to *client.ReplayOptions) {
+	f := cmd.Flags()
+	only := f.Bool("only-group", true, "deliver a message only to the group that gave it up; false delivers it to every group")
+	addNameFlag(cmd, &to.Queue, "to-queue", "replay to this `queue`, which is created if needed")
+	filters := cmd.PreRunE
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		to.OnlyGroup, to.AllGroups = *only && f.Changed("only-group"), !*only
+		return filters(cmd, args)
+	}
 }
 
-func checkReplayFlags(options client.ReplayOptions) error {
-	if options.OnlyGroup && options.Queue != "" {
-		return usagef("--only-group replays within the dead letter's own queue, so it excludes --to-queue")
+// chooseReceivers settles the default before the confirmation, which names the receivers. For another queue, it depends on
+// the groups that read both, which a dry run of the broker's redrive tells.
+func (a *app) chooseReceivers(ctx context.Context, from client.DeadLetterFilter, to *client.ReplayOptions) error {
+	if to.OnlyGroup || to.AllGroups {
+		return nil
 	}
-	return nil
+	if to.OnlyGroup = cmp.Or(to.Queue, from.Queue) == from.Queue; to.OnlyGroup {
+		return nil
+	}
+	preview, err := a.client.Redrive(ctx, from, client.RedriveOptions{ToQueue: to.Queue, DryRun: true})
+	to.OnlyGroup = gjson.GetBytes(preview.Raw, "onlyGroup").Bool()
+	to.AllGroups = !to.OnlyGroup
+	return a.explainNotFound(ctx, client.Scope{Queue: from.Queue}, err)
 }
 
 // receivers names those who get a replay from a queue, for a sentence.
@@ -65,7 +81,7 @@ func (a *app) warnAboutReplay(ctx context.Context, queue string, failed []string
 		}
 	}
 	if len(repeated) > 0 {
-		a.warnIfAny("without --only-group, these groups get a repeat of what another group gave up: " + strings.Join(quoted, ", "))
+		a.warnIfAny("these groups get a repeat of what another group gave up: " + strings.Join(quoted, ", "))
 	}
 	return repeated, err
 }

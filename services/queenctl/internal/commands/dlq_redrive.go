@@ -29,15 +29,15 @@ func newDLQRedrive(a *app) *cobra.Command {
 		Long: `Replay the oldest dead letters that match the filters. Each partition is replayed in
 order, and stops at its first failure.
 
-With --only-group, each message goes only to the group that gave it up. Otherwise every
-group of the queue receives it: the command names those that get a repeat, and a message
-that several groups gave up needs --cg.
+Each message goes only to the group that gave it up. With --only-group=false every group
+receives it, as by default with a --to-queue that no other group of the queue reads. A
+message that several groups gave up then needs --cg.
 
 The command prints replayed=N duplicate=N gone=N failed=N not-sent=N, and group-deleted=N
-if --only-group left some whose group is gone. The exit code is 2 if some are left, and 4
+if it left some whose group is gone. The exit code is 2 if some are left, and 4
 if none matches. Running it again continues with the rest.`,
-		Example: `  queenctl dlq redrive orders --only-group --dry-run
-  queenctl dlq redrive orders --only-group --error-contains timeout --yes`,
+		Example: `  queenctl dlq redrive orders --dry-run
+  queenctl dlq redrive orders --error-contains timeout --yes`,
 		Args: requireQueue,
 	}
 	flags, confirm := a.addDeadLetterFlags(cmd, anyArgument), addYes(cmd)
@@ -53,7 +53,7 @@ if none matches. Running it again continues with the rest.`,
 		case options.Parallel < 1 || options.Parallel > mostRedriveParallel:
 			return usagef("--parallel is %d; use 1 to %d", options.Parallel, mostRedriveParallel)
 		}
-		if err := checkReplayFlags(options.Replay); err != nil {
+		if err := a.chooseReceivers(cmd.Context(), filter, &options.Replay); err != nil {
 			return err
 		}
 		var unconfirmed error
@@ -61,7 +61,7 @@ if none matches. Running it again continues with the rest.`,
 			unconfirmed = confirm("replay dead letters of queue %q to %s", filter.Queue, receivers(filter.Queue, options.Replay))
 		}
 		// The plan comes first, so that the groups that would get a repeat are known before the confirmation.
-		plan, err := a.planRedrive(cmd.Context(), filter, *most, options.Replay.OnlyGroup)
+		plan, err := a.planRedrive(cmd.Context(), filter, *most, options.Replay)
 		if errors.Is(err, errNothing) {
 			return cmp.Or(unconfirmed, err)
 		} else if err != nil {
@@ -92,10 +92,10 @@ func groupDeletedCount(plan redrive.Plan) string {
 	return fmt.Sprintf(" group-deleted=%d", plan.GroupDeleted)
 }
 
-func (a *app) planRedrive(ctx context.Context, filter client.DeadLetterFilter, most int, onlyGroup bool) (_ redrive.Plan, err error) {
-	selection := redrive.Selection{Most: most, OnlyGroup: onlyGroup}
-	if onlyGroup {
-		if selection.Readers, err = a.groupNames(ctx, filter.Queue); err != nil {
+func (a *app) planRedrive(ctx context.Context, filter client.DeadLetterFilter, most int, to client.ReplayOptions) (_ redrive.Plan, err error) {
+	selection := redrive.Selection{Most: most, OnlyGroup: to.OnlyGroup}
+	if to.OnlyGroup {
+		if selection.Readers, err = a.groupNames(ctx, cmp.Or(to.Queue, filter.Queue)); err != nil {
 			return redrive.Plan{}, err
 		}
 	}
@@ -104,18 +104,18 @@ func (a *app) planRedrive(ctx context.Context, filter client.DeadLetterFilter, m
 	plan, err := redrive.NewPlan(a.client.DeadLetters(ctx, filter), selection, progress.Add)
 	switch {
 	case errors.Is(err, redrive.ErrSeveralGroups):
-		return plan, usagef("%w; add --only-group, or choose one with --cg, because each replay reaches every group", err)
+		return plan, usagef("%w; choose one with --cg, because each replay reaches every group", err)
 	case err != nil:
 		return plan, err
 	case plan.Matched == 0:
 		return plan, cmp.Or(a.checkDeadLetterNames(ctx, filter), errNothing)
 	}
 	if plan.Timers > 0 {
-		a.warnIfAny(output.Counted(plan.Timers, "dead letter") + " of timers cannot be replayed; 'dlq drain --cg " + client.TimerGroup + "' deletes them")
+		a.warnIfAny(output.Counted(plan.Timers, "dead letter") + " of timers cannot be replayed; 'dlq drain " + filter.Queue + " --cg " + client.TimerGroup + "' deletes them")
 	}
 	if plan.GroupDeleted > 0 {
-		a.warnIfAny("--only-group leaves " + output.Counted(plan.GroupDeleted, "dead letter") + " whose group no longer reads the queue; " +
-			"with --cg, replay them to the other groups or delete them with 'dlq drain'")
+		a.warnIfAny("the redrive leaves " + output.Counted(plan.GroupDeleted, "dead letter") + " whose group does not read the destination; " +
+			"with --cg, replay them to the other groups with --only-group=false, or delete them with 'dlq drain " + filter.Queue + " --cg GROUP'")
 	}
 	return plan, nil
 }

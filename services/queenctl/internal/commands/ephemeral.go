@@ -101,11 +101,14 @@ func newEphemeralQueues(a *app) *cobra.Command {
 	}
 }
 
-// ephemeralDepth returns errNothing for an unknown queue.
+func unknownEphemeral(queue string) error {
+	return usagef("ephemeral queue %q does not exist; see 'queenctl ephemeral queues'", queue)
+}
+
 func (a *app) ephemeralDepth(cmd *cobra.Command, queue, group string) (client.EphemeralDepth, error) {
 	depth, err := a.client.Ephemeral(queue).Depth(cmd.Context(), group)
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "ephemeral_queue_not_found" {
-		err = errNothing
+		err = unknownEphemeral(queue)
 	}
 	return depth, err
 }
@@ -115,7 +118,6 @@ func newEphemeralDepth(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "depth QUEUE",
 		Short:   "Count the messages of an ephemeral queue",
-		Long:    "Count the messages of an ephemeral queue. The exit code is 4 if the queue is unknown.",
 		Example: "  queenctl ephemeral depth inbox --group mail",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			depth, err := a.ephemeralDepth(cmd, args[0], group)
@@ -134,7 +136,7 @@ func newEphemeralRemoval(verb, short, long, effect string, run func(cmd *cobra.C
 	cmd := &cobra.Command{
 		Use:     verb + " QUEUE",
 		Short:   short,
-		Long:    long + " The exit code is 4 if the queue is unknown.",
+		Long:    long,
 		Example: "  queenctl ephemeral " + verb + " inbox --yes",
 	}
 	confirm := addYes(cmd)
@@ -165,7 +167,7 @@ func (a *app) deleteEphemeral(cmd *cobra.Command, queue string) error {
 		return err
 	}
 	if !deletion.Deleted && !deletion.Declared {
-		return errNothing
+		return unknownEphemeral(queue)
 	}
 	a.warnStillPolling(deletion.PollingGroups)
 	return a.out.Result(deletion.Raw, "deleted ephemeral queue %q", queue)

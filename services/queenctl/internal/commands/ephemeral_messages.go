@@ -51,7 +51,7 @@ is left. The exit code is 4 if the input is empty.`,
 					return err
 				}
 				defer source.Close()
-				next = input.NewReader(source, input.Options{Format: input.FormatOf(file)}).Next
+				next = input.NewReader(source, input.Options{Format: input.FormatOf(file), Warnf: a.out.Warnf}).Next
 			}
 			n, err := pushEphemeral(cmd.Context(), a.client.Ephemeral(args[0]), partition, next, batch)
 			switch {
@@ -108,7 +108,8 @@ func newEphemeralPop(a *app) *cobra.Command {
 		Use:   "pop QUEUE",
 		Short: "Take messages from an ephemeral queue",
 		Long: `Take up to -n messages and print each as a line of JSON. They stay leased until
-"ephemeral ack", unless --auto-ack is set. The exit code is 4 if there is none.`,
+"ephemeral ack", unless --auto-ack is set. The exit code is 4 if there is none.
+Only a pop that waits may name a queue that does not exist yet.`,
 		Example: "  queenctl ephemeral pop inbox --group mail -n 10 --wait --auto-ack",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f := cmd.Flags()
@@ -120,6 +121,10 @@ func newEphemeralPop(a *app) *cobra.Command {
 				return usagef("-n and --batch must be at least 1")
 			case waits(cmd, wait):
 				options.Wait = timeout
+			default: // a pop that waits may precede the first push, as for a reply
+				if _, err := a.ephemeralDepth(cmd, args[0], ""); err != nil {
+					return err
+				}
 			}
 			return a.popEphemeral(cmd.Context(), args[0], options, limit, autoAck)
 		},
@@ -195,7 +200,10 @@ one of them is not leased to the group.`,
 				return err
 			}
 			if err != nil {
-				err = usagef("some messages are not leased; check the queue and --group, and whether the lease has expired")
+				if _, err := a.ephemeralDepth(cmd, args[0], ""); err != nil {
+					return err
+				}
+				err = usagef("some messages are not leased; check --group, and whether the lease has expired")
 			}
 			return cmp.Or(err, a.out.Rows(map[string]any{"results": results}, "results",
 				output.Column{Header: "ID", Path: "id"},

@@ -112,7 +112,7 @@ func (a *app) errorAdvice(err error) string {
 		return "; to read without consuming, use 'queenctl peek'"
 	}
 	if response, ok := errors.AsType[*client.Error](err); ok && response.Code == "group_deleted" {
-		return "; leave out --only-group to replay it to the other groups"
+		return "; the flag for that is --only-group=false"
 	}
 	if isUnknownRoute(err) {
 		return "; the broker may be too old for this command, or the path in its URL may be wrong"

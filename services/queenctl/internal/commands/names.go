@@ -78,7 +78,7 @@ func aliasGroupFlag(cmd *cobra.Command) {
 	})
 }
 
-// unknownNameError is the error for a queue, a partition or a group that does not exist.
+// unknownNameError is the error for a partition or a group that does not exist.
 type unknownNameError struct{ error }
 
 func unknownf(format string, args ...any) error {
@@ -86,7 +86,7 @@ func unknownf(format string, args ...any) error {
 }
 
 func (a *app) unknownQueue(ctx context.Context, name string) error {
-	return unknownf("queue %q does not exist; %s", name, a.suggestQueue(ctx, name))
+	return usagef("queue %q does not exist; %s", name, a.suggestQueue(ctx, name))
 }
 
 // suggestQueue returns advice for an unknown name.
@@ -111,8 +111,7 @@ func (a *app) suggestQueue(ctx context.Context, name string) string {
 	return "see 'queenctl queue list'"
 }
 
-// warnIfUnknownQueue is called before a command would create a misspelt queue, or wait for it in silence.
-// That command reports any error.
+// warnIfUnknownQueue is called before a command creates a queue whose name may be misspelt. That command reports any error.
 func (a *app) warnIfUnknownQueue(ctx context.Context, name string) {
 	if name == "" || a.flags.output.Quiet {
 		return
@@ -124,25 +123,19 @@ func (a *app) warnIfUnknownQueue(ctx context.Context, name string) {
 	}
 }
 
-// checkNewNames is called before a pop, which creates its queue and its group. A person must confirm a name that
+// checkNewGroup is called before a pop, which creates its group. A person must confirm a name that
 // looks misspelt. The pop reports any error.
-func (a *app) checkNewNames(ctx context.Context, queue, group string, confirm confirmFunc) error {
+func (a *app) checkNewGroup(ctx context.Context, queue, group string, confirm confirmFunc) error {
 	if queue == "" || a.flags.output.Quiet && !a.interactive() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
 	groups, err := a.groupNames(ctx, queue)
-	if len(groups) == 0 && a.interactive() {
-		queues, _ := watch.Selector{}.Queues(ctx, a.client)
-		if meant := similar.Typo(queue, queues); meant != "" && !slices.Contains(queues, queue) {
-			return confirm("create queue %q beside %q", queue, meant)
-		}
-	}
 	if err != nil || len(groups) == 0 || slices.Contains(groups, group) {
 		return nil
 	}
-	text := fmt.Sprintf("group %q is new in queue %q, and its backlog holds back retention and counts towards maxSize until 'queenctl cg delete' removes it", group, queue)
+	text := fmt.Sprintf("group %q is new in queue %q, and its backlog holds back retention and counts towards maxSize until 'queenctl cg delete %[1]s --queue %[2]s' removes it", group, queue)
 	if meant := similar.Typo(group, groups); meant != "" {
 		if err := confirm("create group %q beside %q", group, meant); err != nil && a.interactive() {
 			return err
@@ -159,13 +152,41 @@ func (a *app) queueExists(ctx context.Context, name string) (bool, error) {
 	return slices.Contains(found, name), err
 }
 
+// queueInUse reports whether the queue exists, or has timers, schedules or staged messages, which create it when they are due.
+func (a *app) queueInUse(ctx context.Context, name string) (bool, error) {
+	if exists, err := a.queueExists(ctx, name); exists || err != nil {
+		return exists, err
+	}
+	// A token may be allowed to read the queue and not these lists, so a forbidden list counts as empty.
+	for _, err := range a.client.Timers(ctx, name) {
+		if !errors.Is(err, client.ErrForbidden) {
+			return err == nil, err
+		}
+	}
+	for _, err := range a.client.Schedules(ctx, name, "") {
+		if !errors.Is(err, client.ErrForbidden) {
+			return err == nil, err
+		}
+	}
+	staging, err := a.get(ctx, stagingRoute, nil)
+	if err != nil && !errors.Is(err, client.ErrForbidden) {
+		return false, err
+	}
+	if slices.ContainsFunc(gjson.GetBytes(staging, "queues.#.queue").Array(), func(q gjson.Result) bool { return q.Str == name }) {
+		return true, nil
+	}
+	return a.queueExists(ctx, name) // a sweeper may have created it meanwhile
+}
+
+const stagingRoute = "/api/v1/staging"
+
 // checkNames returns an error for the first name of the scope that does not exist. Empty names are
 // not checked. Many routes treat an unknown name as an empty result, which would hide a misspelling.
 func (a *app) checkNames(ctx context.Context, scope client.Scope) error {
 	if scope.Queue != "" {
-		if exists, err := a.queueExists(ctx, scope.Queue); err != nil {
+		if inUse, err := a.queueInUse(ctx, scope.Queue); err != nil {
 			return err
-		} else if !exists {
+		} else if !inUse {
 			return a.unknownQueue(ctx, scope.Queue)
 		}
 	}
@@ -193,7 +214,7 @@ func (a *app) checkGroup(ctx context.Context, scope client.Scope) error {
 	return unknownf("group %q does not exist; see 'queenctl cg list'", scope.Group)
 }
 
-// tolerateUnknown turns the error for an unknown name into a hint. It is for the commands that scripts
+// tolerateUnknown turns the error for an unknown partition or group into a hint. It is for the commands that scripts
 // run before the name exists or after it is gone.
 func (a *app) tolerateUnknown(err error) error {
 	if _, unknown := errors.AsType[unknownNameError](err); unknown {

@@ -97,7 +97,7 @@ func (a *app) noteFormatOfLines() {
 // receive prints the messages that the options select, and returns their number.
 func (a *app) receive(cmd *cobra.Command, options receive.Options, confirm confirmFunc) (int, error) {
 	a.noteFormatOfLines()
-	if err := a.checkNewNames(cmd.Context(), options.Pop.Queue, cmp.Or(options.Pop.Group, client.QueueModeGroup), confirm); err != nil {
+	if err := a.checkNewGroup(cmd.Context(), options.Pop.Queue, cmp.Or(options.Pop.Group, client.QueueModeGroup), confirm); err != nil {
 		return 0, err
 	}
 	options.Warnf = a.out.Warnf
@@ -118,7 +118,7 @@ func newPop(a *app) *cobra.Command {
 		Short: "Take messages from a queue",
 		Long: `Take up to -n messages and print each as a line of JSON. pop waits for the first
 message only, and exits with 4 if there is none. Like any consumer, it creates its
-queue and its group, which stay. On a terminal, that needs --yes if a similar name exists.
+group, which stays. On a terminal, that needs --yes if a similar name exists.
 To look at messages, use "peek" or "tail".
 
 The messages stay leased: pass the lines to "ack --batch", or they are delivered
@@ -138,8 +138,7 @@ message is acknowledged after it has been printed, and there is no such limit.`,
 			case flags.limit == 0:
 				return usagef("-n must be at least 1; tail reads without a limit")
 			case pop.Group == "" && (pop.FromNew || !pop.From.IsZero()):
-				a.hint("--from-mode new and --since have no effect without --cg, because the default group starts at the oldest message")
-				pop.FromNew, pop.From = false, time.Time{}
+				return usagef("--from-mode new and --since need --cg, because the default group starts at the oldest message")
 			}
 			if !flags.autoAck {
 				if cmd.Flags().Changed("batch") && pop.Batch < flags.limit {
@@ -151,7 +150,9 @@ message is acknowledged after it has been printed, and there is no such limit.`,
 			if flags.wait {
 				options.FirstWait = flags.timeout
 			}
-			a.warnIfUnknownQueue(cmd.Context(), pop.Queue)
+			if err := a.checkNames(cmd.Context(), client.Scope{Queue: pop.Queue}); err != nil {
+				return err
+			}
 			n, err := a.receive(cmd, options, flags.confirm)
 			if err == nil && n == 0 {
 				return errNothing

@@ -10,11 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/queenmq/queen/services/queenctl/internal/input"
+	"github.com/queenmq/queen/services/queenctl/internal/load"
 	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
 )
-
-// traceIDHeader carries --trace-id, because a push has no member for it.
-const traceIDHeader = "traceId"
 
 func newPush(a *app) *cobra.Command {
 	cmd := &cobra.Command{
@@ -26,9 +24,13 @@ row of CSV with a header. A row becomes an object of strings. A single line such
 use --format jsonl or --format array. A record has at most 64 MiB.
 
 CSV may have commas, semicolons, tabs, bars or a sep= line. One column needs the
-extension .csv or --format csv. A repeated header is left out. A first line that looks
-like values, a partition's name with white space at an end, and lines of export or pop
-get a warning, which --dry-run shows before anything is stored.
+extension .csv or --format csv. A row that repeats the header is a bad record, and rows
+of only delimiters are left out and counted. Quote a field of either to push it. A first
+line that looks like values, a partition's name with white space at an end, and lines of
+export or pop get a warning, which --dry-run shows before anything is stored.
+
+--wrapped also takes the lines of export, pop, peek, tail and dlq list. A record with an
+unknown member is a bad record.
 
 ` + loadHelp,
 		Example: `  queenctl push orders --data '{"id":1}'
@@ -41,7 +43,7 @@ get a warning, which --dry-run shows before anything is stored.
 	flags := addLoadFlags(cmd)
 	f, mapping := cmd.Flags(), &flags.options.Mapping
 	data := f.StringArray("data", nil, "a `JSON` payload instead of the input; may be repeated")
-	traceID := f.String("trace-id", "", "`id` to store in the header "+traceIDHeader+" of every message")
+	traceID := f.String("trace-id", "", "`id` to store in the header "+load.TraceIDHeader+" of every message")
 	f.StringVar(&mapping.Partition, "partition", "", "`name` of the partition for records that name none (default Default)")
 	f.StringVar(&mapping.PartitionKey, "partition-key", "", "`path` of the field or column that names the partition, such as user.id")
 	f.StringVar(&mapping.TransactionID, "transaction-id", "", "`id` of the first message; the others get ID-2, ID-3 and so on")
@@ -60,7 +62,7 @@ get a warning, which --dry-run shows before anything is stored.
 			}
 		}
 		if *traceID != "" {
-			flags.headers = append(flags.headers, traceIDHeader+"="+*traceID)
+			flags.headers = append(flags.headers, load.TraceIDHeader+"="+*traceID)
 		}
 		if len(*data) == 0 {
 			return a.loadFile(cmd.Context(), args[0], flags)

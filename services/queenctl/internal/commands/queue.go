@@ -226,8 +226,7 @@ func newQueueDelete(a *app) *cobra.Command {
 			a.warnStillPolling(deleted.PollingGroups)
 			return a.out.Result(deleted.Raw, "Deleted queue %q.", args[0])
 		}
-		a.hint(a.unknownQueue(cmd.Context(), args[0]).Error())
-		return a.out.Result(deleted.Raw, "Deleted nothing.")
+		return a.unknownQueue(cmd.Context(), args[0])
 	}
 	return cmd
 }

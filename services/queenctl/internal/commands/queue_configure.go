@@ -16,9 +16,9 @@ func newQueueConfigure(a *app) *cobra.Command {
 A duration has a unit, as in 500ms, 45s or 7d. A plain number is seconds unless its
 flag says otherwise. To turn something off, write --dlq=false.
 
-A new or shorter retention also deletes stored messages, so on a terminal it needs --yes.`,
+A new or shorter retention also deletes stored messages, so it then needs --yes.`,
 		Example: `  queenctl queue configure orders --lease-time 45s --retention 7d
-  queenctl queue configure orders --retry-limit 5 --retry-delay 1s --retry-backoff 2 --on-exhausted halt
+  queenctl queue configure orders --retry-limit 5 --retry-delay 1s --on-exhausted halt
   queenctl queue configure orders --reset lease-time,retention`,
 		Args:              nameArgs(1, 1),
 		ValidArgsFunction: completeArgs(a.completeQueues),
@@ -35,7 +35,7 @@ A new or shorter retention also deletes stored messages, so on a terminal it nee
 		}
 		deletion, err := manifest.Deletion(cmd.Context(), a.client, args[0], options)
 		if deletion != "" {
-			err = a.exceptInScripts(confirm("%s", deletion))
+			err = confirm("%s", deletion)
 		}
 		if err != nil {
 			return err
@@ -74,7 +74,7 @@ What is stored stays encrypted, and still needs its key. The queue may be a dele
 		ended, err := a.client.EndEncryption(cmd.Context(), args[0])
 		switch {
 		case err != nil:
-			return err
+			return a.explainNotFound(cmd.Context(), client.Scope{Queue: args[0]}, err)
 		case ended.Changed:
 			return a.out.Result(ended.Raw, "Queue %q now stores new payloads in the clear.", args[0])
 		}
@@ -87,12 +87,6 @@ What is stored stays encrypted, and still needs its key. The queue may be a dele
 func (a *app) warnAboutOptions(sent, stored client.QueueOptions, warnings []client.OptionWarning) {
 	for _, warning := range warnings {
 		a.warnIfAny(warning.Option + ": " + warning.Message)
-	}
-	if sent.Priority != nil && *sent.Priority == 0 { // the broker warns only about other values
-		a.warnIfAny("--priority has no effect")
-	}
-	if (sent.RetryBackoff != nil || sent.RetryMaxDelay != nil) && stored.RetryDelayActive != nil && !*stored.RetryDelayActive {
-		a.warnIfAny("--retry-backoff and --retry-max-delay have no effect until you set --retry-delay")
 	}
 	if sent.MinPopWaitTime != nil && stored.MinPopWaitTime != nil && *sent.MinPopWaitTime != *stored.MinPopWaitTime {
 		a.warnIfAny("the broker has limited --min-pop-wait to " + stored.MinPopWaitTime.String())

@@ -22,8 +22,6 @@ type seekFlags struct {
 	offset  int64
 	dryRun  bool
 	confirm confirmFunc
-	// rereads is set for replay, whose name promises that nothing is lost.
-	rereads bool
 }
 
 func addSeekFlags(cmd *cobra.Command) *seekFlags {
@@ -54,12 +52,6 @@ func (f *seekFlags) target(scope client.Scope) (client.SeekTarget, error) {
 	return client.ToTime(at), nil
 }
 
-// asksToSkip reports whether the command line itself says that messages may be skipped. A time does not: it
-// looks like a step back, and skips if the group is further behind.
-func (f *seekFlags) asksToSkip() bool {
-	return !f.rereads && (f.cmd.Flags().Changed("offset") || f.cmd.Flags().Changed("to") && timeflag.IsEnd(f.to))
-}
-
 func (a *app) seek(ctx context.Context, scope client.Scope, f *seekFlags) error {
 	target, err := f.target(scope)
 	if err != nil {
@@ -79,11 +71,7 @@ func (a *app) seek(ctx context.Context, scope client.Scope, f *seekFlags) error 
 			output.Counted(preview.LeasesEnded, "lease"), output.Counted(preview.HaltsEnded, "halt"))
 	}
 	if preview.Skipped > 0 && !isNew {
-		err = f.confirm("skip %s of %s", output.Counted(preview.Skipped, "pending message"), describeScope(scope))
-		if f.asksToSkip() {
-			err = a.exceptInScripts(err)
-		}
-		if err != nil {
+		if err := f.confirm("skip %s of %s", output.Counted(preview.Skipped, "pending message"), describeScope(scope)); err != nil {
 			return err
 		}
 	}
@@ -124,14 +112,12 @@ Leases, retry delays and halts end. Pauses stay.
 An unknown group is created, which needs --yes if the queue has one with a similar name.
 A seek that skips pending messages needs --yes too.`
 
-const seekInScripts = "\nA script that gives --to end or --offset gets only a warning."
-
 func newGroupSeek(a *app) *cobra.Command {
 	var partition string
 	cmd := &cobra.Command{
 		Use:   "seek GROUP QUEUE",
 		Short: "Move the cursors of a group",
-		Long:  "Move the cursors of a group to a time or to the end." + seekEffects + seekInScripts,
+		Long:  "Move the cursors of a group to a time or to the end." + seekEffects,
 		Example: `  queenctl cg seek billing orders --to "1h ago" --dry-run
   queenctl cg seek billing orders --to end --yes`,
 		Args:              nameArgs(2, 2),
@@ -157,7 +143,6 @@ func newReplay(a *app) *cobra.Command {
 		ValidArgsFunction: completeArgs(a.completeQueues),
 	}
 	flags := addSeekFlags(cmd)
-	flags.rereads = true
 	addGroupFlag(cmd, &scope.Group)
 	addNameFlag(cmd, &scope.Partition, "partition", "replay only this partition")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -172,7 +157,7 @@ func newPartitionSeek(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "seek QUEUE PARTITION",
 		Short: "Move a group's cursor in one partition, by default to the end",
-		Long:  "Move a group's cursor in one partition. Without --to or --offset it skips the backlog." + seekEffects + seekInScripts,
+		Long:  "Move a group's cursor in one partition. Without --to or --offset it skips the backlog." + seekEffects,
 		Example: `  queenctl partition seek orders customer-7 --cg billing --yes
   queenctl partition seek orders customer-7 --cg billing --offset 42`,
 		Args:              nameArgs(2, 2),

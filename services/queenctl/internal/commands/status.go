@@ -92,7 +92,7 @@ func statisticsAge(v output.Value) string {
 func (a *app) showQueueStatus(ctx context.Context, queue string, partitions bool) error {
 	status, err := a.get(ctx, client.Path("/api/v1/status/queues/%s", queue), queryOf("includePartitions", strconv.FormatBool(partitions)))
 	if err != nil {
-		return fmt.Errorf("read the status of queue %q: %w", queue, err)
+		return a.explainNotFound(ctx, client.Scope{Queue: queue}, fmt.Errorf("read the status of queue %q: %w", queue, err))
 	}
 	if !partitions {
 		a.noteDelayed(ctx, queue)
@@ -126,7 +126,7 @@ func (a *app) showQueueStatus(ctx context.Context, queue string, partitions bool
 func (a *app) noteDelayed(ctx context.Context, queue string) {
 	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
-	staging, _ := a.call(ctx, client.Request{Path: "/api/v1/staging", MaxAttempts: 1})
+	staging, _ := a.call(ctx, client.Request{Path: stagingRoute, MaxAttempts: 1})
 	for _, row := range gjson.GetBytes(staging, "queues").Array() {
 		if n := row.Get("delayed").Int(); n > 0 && row.Get("queue").Str == queue {
 			a.out.Notef("the totals leave out %s", output.Counted(n, "delayed message"))

@@ -19,8 +19,6 @@ const (
 	// defaultTailGroup is for the flags that need a group, if --cg names none. Earlier releases always read as it.
 	defaultTailGroup   = "queenctl-tail"
 	maxTailConcurrency = 64
-	// tailPause is the time between the attempts of a tail that waits for its queue or for the broker.
-	tailPause = 500 * time.Millisecond
 )
 
 type tailFlags struct {
@@ -40,13 +38,13 @@ func newTail(a *app) *cobra.Command {
 		Short: "Print the messages of a queue as they arrive",
 		Long: `Print messages as lines of JSON until none is left, or with -f until Ctrl-C.
 
-Without --cg, tail only looks: it consumes nothing, and creates no group and no queue.
+Without --cg, tail only looks: it consumes nothing, and creates no group.
 It starts at the oldest message, or at --from.
 
 With --cg, it consumes as that group and acknowledges what it has printed, so the next
 run continues there. The group stays, holds back retention and counts towards maxSize
-until "cg delete". On a terminal, a group that exists needs --auto-ack or --yes, because
-its consumers lose those messages. --conflation and --auto-ack=false need a group, and
+until "cg delete". A group that exists needs --auto-ack or --yes, because its
+consumers lose those messages. --conflation and --auto-ack=false need a group, and
 use ` + defaultTailGroup + ` without --cg. So does a queue that already has that group.`,
 		Example: `  queenctl tail orders --from end -f
   queenctl tail orders --from "10m ago" | jq .data
@@ -94,7 +92,9 @@ func (a *app) tail(cmd *cobra.Command, args []string, flags *tailFlags) error {
 	if flags.noGroup {
 		return a.tailRecords(cmd, pop, flags)
 	}
-	a.warnIfUnknownQueue(cmd.Context(), pop.Queue)
+	if err := a.checkNames(cmd.Context(), client.Scope{Queue: pop.Queue}); err != nil {
+		return err
+	}
 	if pop.Group, err = a.chooseTailGroup(cmd, pop, flags); err != nil {
 		return err
 	}
@@ -123,42 +123,20 @@ func (a *app) chooseTailGroup(cmd *cobra.Command, pop client.PopOptions, flags *
 		return "", nil
 	case pop.Group == "": // a script may rely on the position that its last run left
 		a.warnIfAny("tail reads as the group " + defaultTailGroup + ", whose backlog holds back retention and counts towards maxSize; " +
-			"remove it with 'queenctl cg delete " + defaultTailGroup + " --yes'")
+			"remove it with 'queenctl cg delete " + defaultTailGroup + " --queue " + cmp.Or(pop.Queue, "QUEUE") + " --yes'")
 	case exists && !cmd.Flags().Changed("auto-ack"):
-		return pop.Group, a.exceptInScripts(flags.confirm("acknowledge messages of %s, so that its consumers do not get them", describeScope(scope)))
+		return pop.Group, flags.confirm("acknowledge messages of %s, so that its consumers do not get them", describeScope(scope))
 	}
 	return scope.Group, nil
 }
 
 // consume is tail with a group.
 func (a *app) consume(cmd *cobra.Command, pop client.PopOptions, flags *tailFlags) error {
-	// A pop would create the queue. That is wanted only for a start position, which must be stored before the first push.
-	if pop.Queue != "" && !pop.FromNew && pop.From.IsZero() {
-		for began := time.Now(); ; pop.FromOldest = true {
-			exists, err := a.queueExists(cmd.Context(), pop.Queue)
-			if exists || err != nil { // the pop reports the error
-				break
-			}
-			if time.Since(began) >= max(flags.firstWait, flags.idle) || !pause(cmd.Context()) {
-				return cmd.Context().Err()
-			}
-		}
-	}
 	pop.Wait = flags.timeout
 	_, err := a.receive(cmd, receive.Options{
 		Pop: pop, Limit: flags.limit, FirstWait: flags.firstWait, Idle: flags.idle, Ack: flags.autoAck, Workers: flags.concurrency,
 	}, flags.confirm)
 	return err
-}
-
-// pause waits before the next attempt, and reports whether the command may go on.
-func pause(ctx context.Context) bool {
-	select {
-	case <-time.After(tailPause):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // endOfFollow drops the error of Ctrl-C, which is the ordinary end of a command that follows.

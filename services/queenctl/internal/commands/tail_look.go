@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"cmp"
 	"context"
 	"iter"
 
@@ -47,15 +46,9 @@ func (a *app) look(cmd *cobra.Command, pop client.PopOptions, flags *tailFlags) 
 	source := func(ctx context.Context, read client.ReadOptions) iter.Seq2[*client.Record, error] {
 		return watch.Read(ctx, a.client, selector, read)
 	}
-	var named client.Partition // a read of one partition does not know its id
-	_, err := a.browse(cmd.Context(), source, b, func(r *client.Record) (err error) {
-		if pop.Partition != "" && (named.ID == "" || r.Offset == 0) { // at offset 0 it may have been created anew
-			if named, err = a.client.Partition(cmd.Context(), r.Queue, r.Partition); err != nil {
-				return err
-			}
-		}
+	_, err := a.browse(cmd.Context(), source, b, func(r *client.Record) error {
 		return a.out.JSONLine(lineOfMessage(&client.Message{
-			ID: r.ID, PartitionID: cmp.Or(r.PartitionID, named.ID), TraceID: r.TraceID, ProducerSub: r.ProducerSub,
+			ID: r.ID, PartitionID: r.PartitionID, TraceID: r.TraceID, ProducerSub: r.ProducerSub,
 			Queue: r.Queue, Partition: r.Partition, TransactionID: r.TransactionID, Offset: r.Offset,
 			Data: r.Data, Headers: r.Headers, CreatedAt: r.CreatedAt, ReplayOf: r.ReplayOf, DeliveryAttempt: 1, Attempt: 1,
 			Group: defaultTailGroup, // with none, "ack --batch" would take the line for the default group's

@@ -50,7 +50,7 @@ func newTimerSet(a *app) *cobra.Command {
 	var in time.Duration
 	var at timeflag.Time
 	timeflag.DurationVar(cmd.Flags(), &in, "in", 0, "delay from now, such as 90s or 2d")
-	cmd.Flags().Var(&at, "at", "future time of delivery, by this machine's clock: RFC 3339, a date or Unix seconds")
+	cmd.Flags().Var(&at, "at", "future time of delivery, by this machine's clock: RFC 3339, a date or epoch seconds")
 	id := cmd.Flags().String("transaction-id", "", "`id` of the message (default: a random one)")
 	cmd.MarkFlagsOneRequired("in", "at")
 	cmd.MarkFlagsMutuallyExclusive("in", "at")

@@ -74,6 +74,9 @@ more than half of the interval, top reads less often.`,
 			if view.count == 0 && cmd.Context().Err() != nil {
 				return nil // Ctrl-C is the usual end
 			}
+			for _, queue := range queues {
+				err = a.explainNotFound(cmd.Context(), client.Scope{Queue: queue}, err)
+			}
 			return err
 		},
 	}

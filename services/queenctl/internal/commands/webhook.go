@@ -22,7 +22,7 @@ the brokers run, so lag, pause, resume, replay, stuck, skip and dlq work with it
 	}
 	for _, sub := range []*cobra.Command{newWebhookSet(a), newWebhookGet(a), newWebhookDelete(a), newWebhookTest(a), newWebhookRotateSecret(a)} {
 		sub.Args, sub.ValidArgsFunction = nameArgs(2, 2), completeArgs(a.completeQueues, a.completeWebhooks)
-		cmd.AddCommand(sub)
+		a.withQueueCommands(cmd, sub)
 	}
 	return a.withQueueCommands(cmd, newWebhookList(a), newWebhookExport(a))
 }

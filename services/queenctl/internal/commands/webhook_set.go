@@ -51,7 +51,7 @@ func webhookOptionFlags() []optionFlag {
 		return optionFlag{flag: name, kind: kind, options: []string{option}, usage: usage, words: words}
 	}
 	return []optionFlag{
-		flag("subscription-mode", textOption, "subscriptionMode", "where a new group starts: new or all (default: new)", "new", "all"),
+		flag("subscription-mode", textOption, "subscriptionMode", "whether a new webhook gets the stored messages: all or new (required if there are any)", "new", "all"),
 		flag("timeout", timeoutOption, "timeoutMs", "limit for a whole request, up to 15m (default: 30s)"),
 		flag("concurrency", intOption, "concurrency", "most requests under way, 1 to 1000 (default: 16)"),
 		flag("rate", rateOption, "ratePerSecond", "most requests begun per second (default: no limit)"),
@@ -72,7 +72,8 @@ their values. --filter replaces the whole filter.
 
 A new webhook needs --url. Unless you give it a secret, it gets a generated one, which
 is printed only this once. If its group exists, the webhook takes that over from its
-consumers, which needs --yes on a terminal.`,
+consumers, which needs --yes on a terminal. Otherwise, if the queue has messages,
+--subscription-mode must say whether the webhook gets them.`,
 		Example: `  queenctl webhook set orders billing --url http://localhost:8080/orders
   queenctl webhook set orders billing --header-env Authorization=BILLING_AUTH --rate 50
   queenctl webhook set orders billing --filter type=paid --filter type=refunded
@@ -138,7 +139,7 @@ func (a *app) setWebhook(ctx context.Context, settings client.WebhookSet, presen
 	if isNew {
 		risk, err := manifest.Takeover(ctx, a.client, settings.Queue, settings.Group)
 		if risk != "" {
-			err = a.exceptInScripts(confirm("%s", risk))
+			err = confirm("%s", risk)
 		}
 		if err != nil {
 			return err
@@ -149,6 +150,9 @@ func (a *app) setWebhook(ctx context.Context, settings client.WebhookSet, presen
 		return err
 	}
 	stored, err := a.client.SetWebhook(ctx, settings)
+	if rejection, ok := errors.AsType[*client.Error](err); ok && rejection.Code == "webhook_start_required" {
+		return usagef("queue %q has stored messages; add --subscription-mode all to send them too, or --subscription-mode new to leave them out", settings.Queue)
+	}
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package input
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,12 +21,15 @@ const delimiters = ",;\t|"
 type csvReader struct {
 	rows       *rowScanner
 	columns    []column
+	header     row
 	headerLine int
 	// detected says that nothing but a delimiter in the first line suggested that the text is CSV.
 	detected bool
 	hasRows  bool
-	warnf    func(format string, args ...any)
-	warned   []string
+	// empty counts the rows without a value, of which firstEmpty is the first line.
+	empty, firstEmpty int
+	warnf             func(format string, args ...any)
+	warned            []string
 }
 
 type column struct {
@@ -35,6 +39,10 @@ type column struct {
 }
 
 func (c column) named() bool { return c.name != "" }
+
+func (c column) isNamed(field string) bool {
+	return c.named() && strings.EqualFold(c.name, strings.TrimSpace(field))
+}
 
 // newCSVReader reads the header, whose indent has been consumed.
 func newCSVReader(text *lineReader, indent []byte, options Options, detected bool) (*csvReader, error) {
@@ -77,7 +85,7 @@ func newCSVReader(text *lineReader, indent []byte, options Options, detected boo
 	if err != nil {
 		return nil, err
 	}
-	c.headerLine = header.line
+	c.header, c.headerLine = row{fields: slices.Clone(header.fields), quoted: slices.Clone(header.quoted)}, header.line
 	if err := c.setColumns(header.fields, options.JSONColumns); err != nil {
 		return nil, &LineError{Line: header.line, Err: err}
 	}
@@ -130,11 +138,20 @@ func (c *csvReader) setColumns(names, jsonColumns []string) error {
 	return nil
 }
 
-// readRow returns the next row that is not blank.
+// readRow returns the next row that is not empty. Spreadsheets write an empty row as bare delimiters, whereas
+// quotes below the header state a value.
 func (c *csvReader) readRow() (row, error) {
 	for {
-		if r, err := c.rows.next(); err != nil || slices.ContainsFunc(r.fields, hasText) {
+		r, err := c.rows.next()
+		if errors.Is(err, io.EOF) && c.empty > 0 {
+			c.warnOnce(`rows without a value are not pushed: %d, the first on line %d; to push one, write a field of it as ""`, c.empty, c.firstEmpty)
+		}
+		if err != nil || slices.ContainsFunc(r.fields, hasText) || c.columns != nil && slices.Contains(r.quoted, true) {
 			return r, err
+		}
+		// A blank line can be a row only if there is one column.
+		if c.columns != nil && (len(r.fields) > 1 || len(c.columns) == 1) {
+			c.empty, c.firstEmpty = c.empty+1, cmp.Or(c.firstEmpty, r.line)
 		}
 	}
 }
@@ -143,9 +160,6 @@ func hasText(field string) bool { return strings.TrimSpace(field) != "" }
 
 func (c *csvReader) next() (Record, error) {
 	r, err := c.readRow()
-	for err == nil && c.skipHeader(r) {
-		r, err = c.readRow()
-	}
 	if !c.hasRows {
 		if errors.Is(err, io.EOF) && c.detected {
 			return Record{}, &LineError{Line: c.headerLine, Err: errors.New("not valid JSON, and no rows follow that would make it a header of CSV")}
@@ -157,7 +171,7 @@ func (c *csvReader) next() (Record, error) {
 	}
 	c.hasRows = true
 	data, err := c.object(r)
-	if err != nil {
+	if err = cmp.Or(err, c.checkRow(r)); err != nil {
 		return Record{}, &LineError{Line: r.line, Skippable: true, Err: err}
 	}
 	return Record{Line: r.line, Data: data}, nil

@@ -1,6 +1,7 @@
 package input
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -46,45 +47,20 @@ func sameForm(name, field string) bool {
 		phrasePattern.MatchString(name) && phrasePattern.MatchString(field)
 }
 
-// skipHeader reports whether a row repeats the header, as it does where files were joined. The rows
-// after it have its order of columns.
-func (c *csvReader) skipHeader(r row) bool {
-	if len(c.columns) > 1 && len(r.fields) <= 2 && strings.Join(r.fields, string(c.rows.delimiter)) == "sep="+string(c.rows.delimiter) {
-		return true
-	}
-	if columns := c.columnsNamed(r.fields); len(columns) > 1 { // a single field may well be a value
-		c.warnOnce("line %d repeats the header; it is left out, as are further repetitions", r.line)
-		c.columns, c.headerLine = columns, r.line
-		return true
+// checkRow never takes a row for another header. An exact copy of the header, as where files were joined, is as likely
+// a mistake as data, so the user must decide.
+func (c *csvReader) checkRow(r row) error {
+	if slices.Equal(r.fields, c.header.fields) && slices.Equal(r.quoted, c.header.quoted) {
+		return fmt.Errorf("the row repeats the header on line %d; remove it or, if it is data, quote it differently", c.headerLine)
 	}
 	for i, column := range c.columns[:min(len(c.columns), len(r.fields))] {
-		if column.name != "" && column.name == strings.TrimSpace(r.fields[i]) {
-			c.warnOnce("line %d is pushed, but its value %.40q is also the name of its column; check that line %d is a header and this line is not",
+		// The first field is enough to notice a header with another order.
+		if column.isNamed(r.fields[i]) || column.isNamed(r.fields[0]) {
+			c.warnOnce("line %d is pushed, but its value %.40q is also the name of a column; check that line %d is a header and this line is not",
 				r.line, column.name, c.headerLine)
 		}
 	}
-	return false
-}
-
-// columnsNamed returns the columns in the order of the names, or nil unless those name each column once.
-func (c *csvReader) columnsNamed(names []string) []column {
-	var columns []column
-	left := c.columns
-	for _, name := range names {
-		if name = strings.TrimSpace(name); name == "" {
-			columns = append(columns, column{})
-			continue
-		}
-		i := slices.IndexFunc(left, func(c column) bool { return strings.EqualFold(c.name, name) })
-		if i < 0 {
-			return nil
-		}
-		columns, left = append(columns, left[i]), slices.Concat(left[:i], left[i+1:])
-	}
-	if slices.ContainsFunc(left, column.named) {
-		return nil
-	}
-	return columns
+	return nil
 }
 
 // warnOnce reports only the first warning of each format.

@@ -54,12 +54,12 @@ func TestEveryEncodingAndLineEndGivesTheSameRecords(t *testing.T) {
 		"a,b\n007,\"x\ny\"\n\n,\n<, z\n": {`2 {"a":"007","b":"x\ny"}`, `6 {"a":"<","b":" z"}`},
 		"\na ;price, net;\n1;2,5;\n;;\n": {`3 {"a":"1","price, net":"2,5"}`},
 		"a\tb\n\t2\n":                    {`2 {"a":"","b":"2"}`},
-		"a,b\"\n27\" x,say \"hi\"\n5\",\"\"\"\" \n":  {`2 {"a":"27\" x","b\"":"say \"hi\""}`, `3 {"a":"5\"","b\"":"\""}`},
-		"a,b\n1,2\n\uFEFFsep=,\n\uFEFF\"B\", a\n3,4": {`2 {"a":"1","b":"2"}`, `5 {"b":"3","a":"4"}`},
-		"sep=§\na§b\n¢§2\n":                          {`3 {"a":"¢","b":"2"}`},
-		"\ta\tb\n\t1\t2\n":                           {`2 {"a":"1","b":"2"}`},
-		"sep=:\na:b\n1:2\n":                          {`3 {"a":"1","b":"2"}`},
-		"\"a\", \"b;\"\n\"1\", \"2,3\"\n":            {`2 {"a":"1","b;":"2,3"}`},
+		"a,b\"\n27\" x,say \"hi\"\n5\",\"\"\"\" \n": {`2 {"a":"27\" x","b\"":"say \"hi\""}`, `3 {"a":"5\"","b\"":"\""}`},
+		"home,away\nAway,Home\n\"home\",away\n1,2":  {`2 {"home":"Away","away":"Home"}`, `3 {"home":"home","away":"away"}`, `4 {"home":"1","away":"2"}`},
+		"sep=§\na§b\n¢§2\n":                         {`3 {"a":"¢","b":"2"}`},
+		"\ta\tb\n\t1\t2\n":                          {`2 {"a":"1","b":"2"}`},
+		"sep=:\na:b\n1:2\n":                         {`3 {"a":"1","b":"2"}`},
+		"\"a\", \"b;\"\n\"1\", \"2,3\"\n":           {`2 {"a":"1","b;":"2,3"}`},
 	} {
 		for _, end := range []string{"\n", "\r\n", "\r"} {
 			text := strings.ReplaceAll(text, "\n", end)
@@ -106,6 +106,8 @@ func TestAFaultNamesItsLine(t *testing.T) {
 		{text: "{}\r\n{\"a\":1\r\n{}\r\n", before: 1, err: "line 2: not valid JSON"},
 		{text: "a,a\n1,2\n", err: `two columns named "a"; the first line`},
 		{text: "1,2\n3,4\n", err: "only numbers"},
+		{text: "a,b\na,b\n", options: Options{Format: CSV}, err: "line 2: the row repeats the header on line 1"},
+		{text: "a\n1\na\n", options: Options{Format: CSV}, before: 1, err: "line 3: the row repeats the header on line 1"},
 		{text: "Report,\n\na,b\n", err: "line 3: column 2 has a value, and no name"},
 		{text: "Report\na;b\n", options: Options{Format: CSV}, err: "remove a title"},
 		{text: "# Exported\n# By\na,b\n", options: Options{Format: CSV}, err: "is not a header"},
@@ -129,8 +131,8 @@ func TestADoubtfulHeaderGetsOneWarning(t *testing.T) {
 		"c-1,paid\nc-22,sent":                    `"c-1" looks like a value`,
 		"Ann,paid\nBob,sent\nEve,paid\nJoe,paid": `line 3 is pushed, but its value "paid"`,
 		"id,event\n1,paid\nid,state":             `line 3 is pushed, but its value "id"`,
-		"id\n1\nid":                              "line 3 is pushed",
-		"id,q1\nid,q1\n1,2\nid,q1":               "line 2 repeats the header",
+		"id\n1\n\"id\"":                          "line 3 is pushed",
+		"home,away\nAway,Home\n1,2":              "line 2 is pushed",
 		"#,address2,Q1 2026,@type,名前\n1,x,2,y,z": "",
 	} {
 		var warnings []string

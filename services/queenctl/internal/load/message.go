@@ -18,6 +18,9 @@ import (
 
 const wrappedMembers = "a message has data, and may have partition, transactionId, headers, and delayMs or deliverAt"
 
+// TraceIDHeader carries a trace id, because the member of a push takes only a UUID, and none beside a delay.
+const TraceIDHeader = "traceId"
+
 // Mapping says how a record becomes a message.
 type Mapping struct {
 	Queue string
@@ -56,6 +59,9 @@ func (m *Mapping) message(record json.RawMessage, number int) (_ *message, err e
 	if m.Wrapped {
 		if payload, err = out.unwrap(record); err != nil {
 			return nil, err
+		}
+		if out.unknown != "" {
+			return nil, fmt.Errorf("the member %q is unknown; %s", out.unknown, wrappedMembers)
 		}
 	}
 	out.Payload = payload
@@ -100,6 +106,10 @@ func (m *message) unwrap(record json.RawMessage) (payload json.RawMessage, err e
 			m.TransactionID, err = name(key.Str, value)
 		case "headers":
 			m.Headers, err = withHeaders(m.Headers, value)
+		case "traceid":
+			if value.Type != gjson.Null {
+				m.Headers, err = withHeaders(m.Headers, gjson.Parse(`{"`+TraceIDHeader+`":`+value.Raw+`}`))
+			}
 		case "delayms", "deliverat":
 			err = m.readDelay(key.Str, value)
 		case "delay", "delayseconds":
@@ -111,8 +121,10 @@ func (m *message) unwrap(record json.RawMessage) (payload json.RawMessage, err e
 		case "createdat":
 			createdAt = value.String()
 		case "partitionid", "id", "leaseid", "retrycount", "producersub", "consumergroup", "deliveryattempt",
-			"attempt", "suspect", "replayof":
-			// export, pop and tail describe a stored message with these.
+			"attempt", "suspect", "replayof", "errormessage", "failedat", "isencrypted":
+			// export, pop, tail and dlq list describe a stored message with these.
+		case "error": // dlq list says so why data is null
+			err = fmt.Errorf("the member %q says that the payload could not be read: %.200s; %s", key.Str, value.Raw, wrappedMembers)
 		default:
 			m.unknown = cmp.Or(m.unknown, key.Str)
 		}

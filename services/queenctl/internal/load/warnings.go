@@ -10,9 +10,6 @@ import (
 // warnAbout reports what is valid in a record, but probably not what the user meant.
 func (l *loader) warnAbout(m *message, record []byte) {
 	line := l.read.line
-	if m.unknown != "" {
-		l.warnOnce("line %d: the member %q is ignored; %s", line, m.unknown, wrappedMembers)
-	}
 	if trimmed := strings.TrimFunc(m.Partition, isInvisible); trimmed != m.Partition && m.origin == 0 {
 		l.warnOnce("line %d: the partition %q starts or ends with white space, so it is another partition than %q; later lines may have the same mistake",
 			line, m.Partition, trimmed)

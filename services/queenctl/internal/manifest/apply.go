@@ -50,7 +50,7 @@ type Change struct {
 	// From is nil for a new queue or webhook, and for an option that had no value.
 	From any `json:"from"`
 	To   any `json:"to"`
-	// Reset is true if the option returns to its default because the document omits it.
+	// Reset is true if the option returns to its default because the document omits it or has null.
 	Reset bool `json:"reset"`
 	// Hidden is true if From and To are left out, because they can hold credentials.
 	Hidden bool `json:"hidden,omitempty"`
@@ -90,7 +90,7 @@ func declares(documents []Document, kind, name, queue string) bool {
 	return slices.ContainsFunc(documents, func(d Document) bool { return d.Kind == kind && d.Name == name && d.Queue == queue })
 }
 
-// planQueue takes the value of each option that the document omits from defaults.
+// planQueue takes the value of each option that the document resets from defaults.
 func (s *Step) planQueue(ctx context.Context, c *client.Client, defaults map[string]any) error {
 	before := defaults
 	queue, err := c.Queue(ctx, s.Name)
@@ -102,7 +102,10 @@ func (s *Step) planQueue(ctx context.Context, c *client.Client, defaults map[str
 	if err != nil {
 		return err
 	}
-	after := stored(defaults, s.document.Options)
+	after := written(before, defaults, s.document.Options, false)
+	if s.Result == Created {
+		after = stored(defaults, withoutNulls(s.document.Options))
+	}
 	for name := range after {
 		if _, given := s.document.Options[name]; !given && queue.SQS != nil && setBySQS(s.Name, name) {
 			after[name] = before[name]
@@ -131,8 +134,7 @@ func (s *Step) compareQueue(queue client.Queue, before, after, defaults map[stri
 		if before[o.name] == after[o.name] {
 			continue
 		}
-		_, given := s.document.Options[o.name]
-		change := Change{Option: o.name, To: after[o.name], Reset: !given && after[o.name] == defaults[o.name]}
+		change := Change{Option: o.name, To: after[o.name], Reset: s.document.Options[o.name] == nil && after[o.name] == defaults[o.name]}
 		if s.Result != Created {
 			s.Result, change.From = Changed, before[o.name]
 		}

@@ -9,9 +9,6 @@ import (
 	"github.com/queenmq/queen/pkg/client"
 )
 
-// switches maps an option to the one that turns it on. Naming the first alone resets the second.
-var switches = map[string]string{"retryDelay": "retryDelayActive", "maxSize": "maxSizeActive"}
-
 // Overlay returns the options after the changes, without those that they reset.
 func Overlay(options client.QueueOptions, changes ...client.QueueOptions) (result client.QueueOptions, _ error) {
 	all := map[string]any{}
@@ -20,15 +17,9 @@ func Overlay(options client.QueueOptions, changes ...client.QueueOptions) (resul
 		if err := convert(change, &given); err != nil {
 			return result, err
 		}
-		for option, flag := range switches {
-			if _, named := given[option]; named {
-				delete(all, flag)
-			}
-		}
 		maps.Copy(all, given)
 	}
-	maps.DeleteFunc(all, func(_ string, value any) bool { return value == nil })
-	err := convert(all, &result)
+	err := convert(withoutNulls(all), &result)
 	return result, err
 }
 
@@ -70,7 +61,7 @@ func (s *Step) planDefaults(ctx context.Context, c *client.Client) (after map[st
 	} else if own := present.Options.EncryptionEnabled; own != nil && *own { // only false ends it
 		base[encryption] = true
 	}
-	after = stored(base, s.document.Options)
+	after = stored(base, withoutNulls(s.document.Options))
 	for _, o := range options {
 		if _, given := s.document.Options[o.name]; before[o.name] != after[o.name] {
 			s.Changes = append(s.Changes, Change{Option: o.name, From: before[o.name], To: after[o.name], Reset: !given})
@@ -93,24 +84,25 @@ func (s *Step) applyDefaults(ctx context.Context, c *client.Client) error {
 }
 
 // PlanAdoption returns the step that gives a queue the options that the defaults set. The queue keeps its
-// other options, its labels, by which pops select it, and what SQS sets.
+// other options, its labels, by which pops select it, a retention of its own, and what SQS sets.
 func PlanAdoption(queue client.Queue, defaults client.QueueDefaults) (Step, error) {
 	var given map[string]any
 	before, beforeErr := allOptions(queue.Options)
-	effective, effectiveErr := allOptions(defaults.Effective)
 	set, setErr := Overlay(defaults.Installation, defaults.Options)
-	if err := errors.Join(beforeErr, effectiveErr, setErr, convert(set, &given)); err != nil {
+	if err := errors.Join(beforeErr, setErr, convert(set, &given)); err != nil {
 		return Step{}, err
 	}
-	for option, flag := range switches {
-		if given[option] != nil {
-			given[flag] = effective[flag]
+	if given["retentionEnabled"] == true { // it must not revive an age that has had no effect
+		for _, age := range []string{"retentionSeconds", "completedRetentionSeconds"} {
+			given[age] = seconds(given[age])
 		}
 	}
+	_, ownRetention := deletionAges(before)
 	maps.DeleteFunc(given, func(name string, _ any) bool {
-		return (name == "namespace" || name == "task") && before[name] != "" || queue.SQS != nil && setBySQS(queue.Name, name)
+		return (name == "namespace" || name == "task") && before[name] != "" || ownRetention > 0 && slices.Contains(retentionOptions, name) ||
+			queue.SQS != nil && setBySQS(queue.Name, name)
 	})
 	s := Step{Kind: KindQueue, Name: queue.Name, Result: Unchanged, merge: true, document: Document{Kind: KindQueue, Name: queue.Name, Options: given}}
-	s.compareQueue(queue, before, stored(before, given), nil)
+	s.compareQueue(queue, before, written(before, nil, given, true), nil)
 	return s, nil
 }

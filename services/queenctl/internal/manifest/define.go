@@ -25,9 +25,6 @@ func Define(ctx context.Context, c *client.Client, queue client.Queue) (Definiti
 	}
 	delete(config, "namespace")
 	delete(config, "task")
-	if config["maxSizeActive"] == true { // a maxSize implies it
-		delete(config, "maxSizeActive")
-	}
 	d := Definition{Kind: KindQueue, Name: queue.Name, Namespace: queue.Namespace, Task: queue.Task, Config: config}
 	if queue.SQS == nil {
 		return d, nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -52,13 +53,54 @@ func stored(base, given map[string]any) map[string]any {
 	all := maps.Clone(base)
 	maps.Copy(all, given)
 	number := func(name string) float64 { n, _ := all[name].(float64); return n }
-	if number("maxSize") == 0 || given["maxSize"] != nil && given["maxSizeActive"] == nil {
-		all["maxSizeActive"] = true
-	}
 	for name, to := range clamps {
 		all[name] = min(max(number(name), to.lowest), to.highest)
 	}
 	return withComparableWeights(all)
+}
+
+func withoutNulls(options map[string]any) map[string]any {
+	options = maps.Clone(options)
+	maps.DeleteFunc(options, func(_ string, value any) bool { return value == nil })
+	return options
+}
+
+// written returns the options of an existing queue after a write of given, as queen.configure_queue_v3 decides them.
+func written(before, defaults, given map[string]any, merge bool) map[string]any {
+	after := maps.Clone(before)
+	for name, fallback := range defaults {
+		if _, named := given[name]; named || !merge && !survivesOmission(name, before[name], fallback) {
+			after[name] = fallback
+		}
+	}
+	after = stored(after, withoutNulls(given))
+	ages := []string{"retentionSeconds", "completedRetentionSeconds"}
+	omitted := slices.DeleteFunc(slices.Clone(ages), func(name string) bool { _, named := given[name]; return named })
+	if before["retentionEnabled"] != true && after["retentionEnabled"] == true && (!merge || len(omitted) < len(ages)) {
+		for _, name := range omitted {
+			after[name] = 0.0
+		}
+	}
+	return after
+}
+
+// survivesOmission is the rule of queen.queue_kept_options_v1.
+func survivesOmission(name string, value, fallback any) bool {
+	switch name {
+	case "onExhausted":
+		return value == "halt"
+	case "deadLetterQueue", "dlqAfterMaxRetries":
+		return value == true
+	case "maxSize", "maxDeliveries":
+		return seconds(value) > 0
+	case "dedupWindowSeconds":
+		return seconds(value) > seconds(fallback)
+	case "retentionEnabled":
+		return value != true
+	case "retentionSeconds", "completedRetentionSeconds", "maxWaitTimeSeconds":
+		return seconds(value) == 0 || seconds(fallback) > 0 && seconds(fallback) <= seconds(value)
+	}
+	return name == "partitionIdleSeconds"
 }
 
 // readNumber reads decimal digits, so that 010 is ten and not YAML's octal eight.

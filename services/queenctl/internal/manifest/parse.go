@@ -42,6 +42,7 @@ type Document struct {
 	Kind, Name   string
 
 	// Options are the options and labels that a Queue, Webhook or QueueDefaults sets, as bool, float64, string or weights.
+	// nil resets an option of a queue.
 	Options map[string]any
 
 	// Queue is the queue of a ConsumerGroup or Webhook.
@@ -205,11 +206,29 @@ func hintAtConfig(key string) string {
 	return ""
 }
 
+// formerOptions are in the files that release 0.4.0 has exported. They mean what they do in a request.
+var formerOptions = []option{{"retryDelayActive", nil, readBool}, {"maxSizeActive", nil, readBool}, {"ttl", nil, integer(0, time.Second)}}
+
 func (p *parser) queueOptions(d *Document, known map[string]field) {
-	d.Options = p.options(p.config(known, optionNames(options), "namespace", "task"), options)
-	// The broker takes a delay of 1000 for the default that clients send unasked, and leaves it inactive.
-	if d.Options["retryDelay"] != nil && d.Options["retryDelayActive"] == nil {
-		d.Options["retryDelayActive"] = true
+	all := slices.Concat(options, formerOptions)
+	set := p.config(known, optionNames(all), "namespace", "task")
+	d.Options = p.options(set, all)
+	for name, f := range set {
+		if isNull(f.value) {
+			d.Options[name] = nil
+		}
+	}
+	for _, name := range []string{"retryDelay", "maxSize"} {
+		if d.Options[name+"Active"] == false {
+			d.Options[name] = 0.0
+		}
+	}
+	ttl := seconds(d.Options["ttl"])
+	if age, _ := deletionAges(d.Options); ttl != 0 && ttl != 3600 && (age == 0 || age > ttl) {
+		p.reject(set["ttl"].line, "ttl deletes no message; remove it, or write maxWaitTimeSeconds to delete those older than that, consumed or not")
+	}
+	for _, o := range formerOptions {
+		delete(d.Options, o.name)
 	}
 }
 

@@ -71,14 +71,9 @@ func Deletion(ctx context.Context, c *client.Client, name string, change client.
 		return "", err
 	}
 	defaults, defaultsErr := effectiveDefaults(ctx, c)
-	for option, value := range named {
-		if value == nil {
-			named[option] = defaults[option]
-		}
-	}
 	before, err := allOptions(queue.Options)
 	if err = errors.Join(defaultsErr, err); err != nil {
 		return "", err
 	}
-	return deletion(queue, before, stored(before, named)), nil
+	return deletion(queue, before, written(before, defaults, named, true)), nil
 }

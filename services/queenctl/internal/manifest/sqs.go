@@ -27,16 +27,25 @@ const (
 // The range of MessageRetentionPeriod, in seconds. The options allow more.
 const minSQSRetention, maxSQSRetention = 60, 14 * 24 * 60 * 60
 
-// sqsDefaults has the attributes that can be set, with the values that a read omits. A test compares it with a broker.
+// sqsDefaults has the attributes that can be set, with their defaults. A test compares it with a broker.
 var sqsDefaults = map[string]string{
-	"VisibilityTimeout": "30", sqsDelay: "0", "ReceiveMessageWaitTimeSeconds": "0", "MaximumMessageSize": "1048576", sqsRetention: "",
+	"VisibilityTimeout": "30", sqsDelay: "0", "ReceiveMessageWaitTimeSeconds": "0", "MaximumMessageSize": "1048576", sqsRetention: "345600",
 	"Policy": "", sqsRedrive: "", "RedriveAllowPolicy": "", sqsManagedKey: "false", sqsKMSKey: "", "KmsDataKeyReusePeriodSeconds": "",
 	"FifoQueue": "true", "ContentBasedDeduplication": "false", "DeduplicationScope": "queue", "FifoThroughputLimit": "perQueue",
 }
 
 func isFIFO(queue string) bool { return strings.HasSuffix(queue, ".fifo") }
 
-// setBySQS reports whether SQS sets an option in a queue. A replacement keeps such an option unless it names it.
+// keptAttributes returns those that the broker keeps if a definition omits them.
+func keptAttributes(queue string) []string {
+	kept := []string{sqsRetention, sqsRedrive, "RedriveAllowPolicy"}
+	if isFIFO(queue) {
+		return append(kept, sqsDelay, "ContentBasedDeduplication", "DeduplicationScope")
+	}
+	return kept
+}
+
+// setBySQS reports whether SQS sets an option in a queue.
 func setBySQS(queue, option string) bool {
 	return option == "delayedProcessing" && isFIFO(queue) ||
 		slices.Contains([]string{"retentionEnabled", "retentionSeconds", "completedRetentionSeconds", "partitionIdleSeconds", encryption}, option)
@@ -54,8 +63,8 @@ func (p *parser) sqs(f field) *client.SQSDefinition {
 		names := slices.Sorted(maps.Keys(sqsDefaults))
 		attributes := p.known(p.fields(f.value, "attributes", "VisibilityTimeout: 60"), "attribute", names, noHint)
 		for _, name := range names {
-			if a, ok := attributes[name]; ok && !isNull(a.value) {
-				d.Attributes[name] = p.attributeValue(a)
+			if a, ok := attributes[name]; ok {
+				d.Attributes[name] = cmp.Or(p.attributeValue(a), sqsDefaults[name])
 			}
 		}
 	}
@@ -70,8 +79,11 @@ func (p *parser) sqs(f field) *client.SQSDefinition {
 	return d
 }
 
-// attributeValue returns a value as it is written. A policy may have keys and values instead of its JSON text.
+// attributeValue returns a value as it is written, or "" for null. A policy may have keys and values instead of its JSON text.
 func (p *parser) attributeValue(f field) string {
+	if isNull(f.value) {
+		return ""
+	}
 	if f.value.Kind == yaml.ScalarNode {
 		return f.value.Value
 	}
@@ -109,11 +121,11 @@ func (s *Step) planSQS(ctx context.Context, c *client.Client, queue client.Queue
 		if name == sqsManagedKey && keptOn { // as the broker reports such a queue
 			to, named = "true", true
 		}
-		if named || name != sqsRetention && (name != sqsDelay || !isFIFO(s.Name)) {
+		if named || !slices.Contains(keptAttributes(s.Name), name) {
 			s.addSQSChange("attributes."+name, isSQS, cmp.Or(present.Attributes[name], sqsDefaults[name]), cmp.Or(to, sqsDefaults[name]), !named)
 		}
 	}
-	if period := wanted.Attributes[sqsRetention]; period != "" && s.Risk == "" {
+	if period := wanted.Attributes[sqsRetention]; period != "" && period != present.Attributes[sqsRetention] && s.Risk == "" {
 		s.Risk = deletion(queue, options, stored(options, map[string]any{"retentionEnabled": true, "retentionSeconds": seconds(period)}))
 	}
 	tags := slices.AppendSeq(slices.Collect(maps.Keys(present.Tags)), maps.Keys(wanted.Tags))
@@ -220,8 +232,12 @@ func deadLetterQueue(d *client.SQSDefinition) string {
 	return policy.DeadLetterTargetArn[strings.LastIndexByte(policy.DeadLetterTargetArn, ':')+1:]
 }
 
-// defineSQS removes from config or from d what the other repeats, so that a document has each value once.
+// defineSQS removes from config or from d what the other repeats, so that a document has each value once. It adds the
+// defaults that an omission would not restore.
 func defineSQS(queue string, config map[string]any, d client.SQSDefinition) *client.SQSDefinition {
+	for _, name := range keptAttributes(queue) {
+		d.Attributes[name] = cmp.Or(d.Attributes[name], sqsDefaults[name])
+	}
 	switch period := seconds(d.Attributes[sqsRetention]); {
 	case period < minSQSRetention || period > maxSQSRetention || period == seconds(config["maxWaitTimeSeconds"]):
 		delete(d.Attributes, sqsRetention)

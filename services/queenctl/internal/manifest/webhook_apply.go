@@ -43,11 +43,12 @@ func (s *Step) planWebhook(ctx context.Context, c *client.Client, queueDeclared 
 		return err
 	}
 	if s.present, err = c.Webhook(ctx, s.Queue, s.Name); errors.Is(err, client.ErrNotFound) {
-		s.Result, err = Created, s.warnAboutNewWebhook(ctx, c, queueDeclared)
+		s.Result, err = Created, s.checkNewWebhook(ctx, c, queueDeclared)
 	}
 	if err != nil {
 		return err
 	}
+	wanted.Options.SubscriptionMode = cmp.Or(wanted.Options.SubscriptionMode, s.present.Settings().Options.SubscriptionMode) // as the broker keeps it
 	if wanted.URL = cmp.Or(wanted.URL, s.present.URL); wanted.URL == "" {
 		return fmt.Errorf("%w: there is no stored url to keep; give it text, {env: NAME} or {file: PATH}, or export it with --with-urls", client.ErrInvalid)
 	}
@@ -68,14 +69,22 @@ func (s *Step) planWebhook(ctx context.Context, c *client.Client, queueDeclared 
 	return s.compareWebhook()
 }
 
-func (s *Step) warnAboutNewWebhook(ctx context.Context, c *client.Client, queueDeclared bool) (err error) {
-	if s.Risk, err = Takeover(ctx, c, s.Queue, s.Name); err != nil || queueDeclared {
+func (s *Step) checkNewWebhook(ctx context.Context, c *client.Client, queueDeclared bool) (err error) {
+	if s.Risk, err = Takeover(ctx, c, s.Queue, s.Name); err != nil {
 		return err
 	}
-	if _, err = c.Queue(ctx, s.Queue); errors.Is(err, client.ErrNotFound) {
-		s.Warnings, err = append(s.Warnings, fmt.Sprintf("it creates queue %q, which has no document", s.Queue)), nil
+	switch queue, err := c.Queue(ctx, s.Queue); {
+	case errors.Is(err, client.ErrNotFound):
+		if !queueDeclared {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("it creates queue %q, which has no document", s.Queue))
+		}
+	case err != nil:
+		return err
+	case queue.Messages.Total > 0 && s.Risk == "" && s.document.Webhook.Options.SubscriptionMode == nil:
+		// The broker would reject it too, but only after earlier documents were applied.
+		return fmt.Errorf("%w: the queue has stored messages; set subscriptionMode to all to send them too, or to new to leave them out", client.ErrInvalid)
 	}
-	return err
+	return nil
 }
 
 // compareWebhook lists the changes of the members that a read shows.

@@ -14,7 +14,7 @@ import (
 
 // webhookOptions are the members of a webhook that have one plain value.
 var webhookOptions = []option{
-	{"subscriptionMode", "new", oneOf("new", "all")},
+	{"subscriptionMode", nil, oneOf("new", "all")},
 	{"timeoutMs", 30_000.0, integerUpTo(1, 900_000, time.Millisecond)},
 	{"concurrency", 16.0, integerUpTo(1, 1000, 0)},
 	{"ratePerSecond", nil, numberBetween(0.0001, 1_000_000)},

@@ -10,49 +10,35 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/queenmq/queen/pkg/client/instant"
 )
 
 // Forms lists the accepted times, for help texts and errors.
-const Forms = `RFC 3339, a date, Unix seconds, "5m ago", "now" or "beginning"`
+const Forms = `RFC 3339, a date, epoch seconds, "5m ago", "now" or "beginning"`
 
-// maxUnixSeconds is the end of the year 9999. A larger number is probably in milliseconds.
-const maxUnixSeconds = 253402300799
+var daysOrWeeks = regexp.MustCompile(`[\d.]+[dw]`)
 
-var (
-	unixSeconds = regexp.MustCompile(`^\d+$`)
-	daysOrWeeks = regexp.MustCompile(`[\d.]+[dw]`)
-)
-
-// Parse reads a time in one of the Forms. A time without a zone is in UTC. A duration counts back
-// from now, with or without "ago", and forward after "in" or "+".
+// Parse reads what the broker reads, and also "beginning" and durations. Those count back from now, with or
+// without "ago", and forward after "in" or "+".
 func Parse(text string, now time.Time) (time.Time, error) {
-	word := strings.ToLower(strings.TrimSpace(text))
-	switch word {
-	case "now":
-		return now.UTC(), nil
+	word := strings.TrimSpace(text)
+	if at, ok := instant.Parse(word, now); ok {
+		return at, nil
+	}
+	switch strings.ToLower(word) {
 	case "beginning", "earliest", "start":
 		return time.Unix(0, 0).UTC(), nil
-	}
-	if unixSeconds.MatchString(word) {
-		seconds, err := strconv.ParseInt(word, 10, 64)
-		if err != nil || seconds > maxUnixSeconds {
-			return time.Time{}, fmt.Errorf("%q is after the year 9999: a number is read as Unix seconds, not milliseconds", text)
-		}
-		return time.Unix(seconds, 0).UTC(), nil
-	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04Z07:00", "2006-01-02T15:04", time.DateOnly} {
-		if t, err := time.Parse(layout, strings.Replace(strings.ToUpper(word), " ", "T", 1)); err == nil {
-			return t.UTC(), nil
-		}
 	}
 	sign, span := time.Duration(-1), strings.TrimPrefix(strings.TrimSuffix(word, "ago"), "-")
 	if strings.HasPrefix(word, "in ") || strings.HasPrefix(word, "+") {
 		sign, span = 1, strings.TrimPrefix(word, "in ")
 	}
-	if d, err := ParseDuration(span); err == nil {
+	// ParseDuration takes a 0 without a unit, which could as well mean the beginning.
+	if d, err := ParseDuration(span); err == nil && word != "0" {
 		return now.Add(sign * d).UTC(), nil
 	}
-	return time.Time{}, fmt.Errorf("%q is not a time: use %s", text, Forms)
+	return time.Time{}, fmt.Errorf("%q is not a time: use %s; a date has hyphens, as in %s", text, Forms, now.UTC().Format(time.DateOnly))
 }
 
 // IsEnd reports whether the target of a seek means the end of the queue.

@@ -72,7 +72,7 @@ func TestQueueCommands(t *testing.T) {
 	o.prints("queue configure mail --task send --lease-time 1m --retry-delay 1000 --retention 2d -o table", `Created queue "mail".`)
 	o.sh("queue configure mail --retry-limit 0 --dlq=false --max-size 2147483647 --reset lease-time", 0)
 	require.Subset(t, o.sh("q get mail", 0).object(t)["options"], map[string]any{
-		"leaseTime": 300.0, "retryLimit": 0.0, "retryDelayActive": true, "retentionSeconds": 172800.0,
+		"leaseTime": 300.0, "retryLimit": 0.0, "retentionSeconds": 172800.0,
 		"retentionEnabled": true, "deadLetterQueue": false, "dlqAfterMaxRetries": false, "task": "send",
 	})
 	o.sh("queue configure mail --max-size 2147483648", 1, "up to 2147483647")
@@ -119,19 +119,18 @@ func TestMisspeltNamesAreErrors(t *testing.T) {
 	o.column("cg list", "name", "g")
 }
 
-// Scripts clean up what may be gone, and list what may not exist yet.
-func TestUnknownNamesDoNotFailScripts(t *testing.T) {
+// Scripts clean up groups that may be gone, and list what may not exist yet.
+func TestUnknownGroupsAndPartitionsDoNotFailScripts(t *testing.T) {
 	o := withOrders(t)
-	for _, line := range []string{"queue delete typo --yes", "cg delete typo --yes", "cg delete typo --queue orders --yes", "queue depth orders --group typo"} {
+	for _, line := range []string{"cg delete typo --yes", "cg delete typo --queue orders --yes", "queue depth orders --group typo"} {
 		o.sh(line, 0, "warning", `"typo"`)
 	}
 	for _, line := range []string{
-		"cg list --queue typo", "messages list --queue typo", "messages list --queue orders --partition typo",
-		"dlq list --queue typo", "dlq list --queue orders --cg typo",
+		"messages list --queue orders --partition typo", "dlq list --queue orders --cg typo",
 	} {
 		require.JSONEq(t, "[]", o.sh(line, 0, "warning", `"typo"`).stdout, line)
 	}
-	for _, line := range []string{"dlq drain --queue orders --cg typo --yes", "dlq redrive --queue typo --yes"} {
+	for _, line := range []string{"dlq drain --queue orders --cg typo --yes", "dlq redrive --queue orders --cg typo --yes"} {
 		require.Empty(t, o.sh(line, 4).stderr, line)
 		require.Contains(t, o.terminal(t, strings.Fields(line)...).wait(t).exits(t, 4).stdout, `"typo"`, line)
 	}
@@ -150,7 +149,7 @@ func TestGroupCommands(t *testing.T) {
 	o.column("cg describe g --state caught_up", "partition", "a")
 	o.sh("replay orders --cg g", 1, "--to is required")
 	o.prints("replay orders --cg g --to beginning -o table", `Moved 2 cursors of group "g" in queue "orders".`)
-	o.sh("cg seek g orders --partition a --offset 2", 0)
+	o.sh("cg seek g orders --partition a --offset 2 --yes", 0)
 	o.pending("4")
 	o.sh("partition seek orders a --cg g --yes", 0)
 	o.column("cg describe g --state pending", "partition", "b")
@@ -217,7 +216,7 @@ func TestRedriveKeepsTheOrderOfAPartition(t *testing.T) {
 	o.settle("g", "a", "dlq", 3)
 	o.settle("g", "b", "dlq", 3)
 	o.settle("other", "a", "dlq", 1)
-	o.sh("dlq redrive --queue orders --max 1 --yes", 1, "several groups", "--cg")
+	o.sh("dlq redrive --queue orders --only-group=false --max 1 --yes", 1, "several groups", "--cg")
 
 	const redrive = "dlq redrive --queue orders --cg g --to-queue again "
 	o.sh(redrive, 1, "--yes")

@@ -33,9 +33,29 @@ func TestApplyPredictsWhatTheBrokerStores(t *testing.T) {
 - {name: defaults}
 - {name: delay, config: {retryDelay: 5, retryBackoff: 1.1, onExhausted: halt, maxSize: 9, maxSizeActive: false}}
 - {name: clamped, config: {retryDelay: 1000, minPopWaitTime: 70000, dedupWindowSeconds: -1, maxSizeActive: false, leaseTime: 0, priority: -2}}`
-	c.run(t, queues, "apply", "-f", "-").exits(t, 0, "priority is stored but has no effect")
+	c.run(t, queues, "apply", "-f", "-").exits(t, 0)
 	require.Equal(t, []string{"Queue defaults unchanged", "Queue delay unchanged", "Queue clamped unchanged"},
 		c.run(t, queues, "apply", "-f", "-", "-o", "table").exits(t, 0).lines())
+}
+
+func TestApplyKeepsProtectionsUntilADocumentHasNull(t *testing.T) {
+	t.Parallel()
+	c := newTenant(t)
+	apply := func(text string) []string {
+		return c.run(t, text, "apply", "-f", "-", "-o", "table").exits(t, 0).lines()
+	}
+	apply(`[{name: q, config: {onExhausted: halt, maxSize: 9, maxDeliveries: 2, dedupWindowSeconds: 9999, retentionSeconds: 5}}]`)
+	apply(`{kind: QueueDefaults, config: {deadLetterQueue: false, maxSize: 20, retentionEnabled: true, retentionSeconds: 1, completedRetentionSeconds: 1, partitionIdleSeconds: 1}}`)
+	before := c.optionsOf(t, "q")
+	require.Equal(t, []string{"Queue q unchanged"}, apply("name: q"))
+	require.Equal(t, before, c.optionsOf(t, "q"))
+
+	const reset = `{name: q, config: {maxSize: null, retentionEnabled: true, completedRetentionSeconds: 60, ttl: 3600}}`
+	require.Equal(t, []string{
+		"Queue q changed", "  - maxSize: 9 -> 20 (default)", "  ~ retentionEnabled: false -> true", "  ~ retentionSeconds: 5 -> 0", "  ~ completedRetentionSeconds: 0 -> 60",
+	}, apply(reset))
+	require.Equal(t, []string{"Queue q unchanged"}, apply(reset))
+	c.run(t, "{name: q, config: {ttl: 60}}", "apply", "-f", "-").exits(t, 1, "maxWaitTimeSeconds")
 }
 
 func TestApplyChangesNothingAfterAMistake(t *testing.T) {

@@ -59,7 +59,7 @@ func TestBenchWithANamedQueue(t *testing.T) {
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		broker.ServeHTTP(w, r)
 	})
-	o.sh("bench --queue orders --total 50 --producers 3 --consumers 2 --batch 2 --auto-create=false --server "+server, 0)
+	o.sh("bench --queue orders --total 50 --producers 3 --consumers 2 --batch 2 --auto-create=false --yes --server "+server, 0)
 	o.prints("queue depth orders -o jsonpath=.pending", "56")
 	o.column("cg list", "name", "")
 

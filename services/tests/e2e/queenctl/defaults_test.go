@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 func (c *ctl) optionsOf(t *testing.T, queue string) any {
@@ -15,18 +17,19 @@ func (c *ctl) optionsOf(t *testing.T, queue string) any {
 }
 
 func TestDefaultsAreSetShownAndDeleted(t *testing.T) {
-	o := withOrders(t)
+	t.Parallel()
+	o := orders{ownBroker(t, harness.BuiltInDefaults), t}
 	o.prints("defaults get -o table", "source: none")
 	o.sh("defaults set", 1, "--recommended")
 	o.sh("defaults apply --yes", 1, "no defaults")
 	o.sh("defaults set --recommended --retry-limit 7", 0)
 	o.sh("defaults set --lease-time 2m --reset max-deliveries,retry-backoff", 0)
-	o.prints("defaults get -o table", "source: tenant completedRetentionSeconds: 604800 leaseTime: 120 retentionEnabled: true retryDelay: 2000 retryLimit: 7")
+	o.prints("defaults get -o table", "source: tenant completedRetentionSeconds: 604800 leaseTime: 120 retentionEnabled: true retryLimit: 7")
 	o.PushTogether(t, "later", "p", 1)
-	require.Subset(t, o.optionsOf(t, "later"), map[string]any{"leaseTime": 120.0, "retryLimit": 7.0, "retryDelayActive": true})
+	require.Subset(t, o.optionsOf(t, "later"), map[string]any{"leaseTime": 120.0, "retryLimit": 7.0, "retryDelay": 2000.0})
 
-	o.prints("defaults set --retry-delay 1s -o jsonpath=.effective.retryDelayActive", "true")
-	o.prints("defaults set --reset retry-delay -o jsonpath=.effective.retryDelayActive", "false")
+	o.prints("defaults set --retry-delay 1s -o jsonpath=.effective.retryDelay", "1000")
+	o.prints("defaults set --reset retry-delay -o jsonpath=.effective.retryDelay", "2000")
 	o.sh("defaults delete", 1, "--yes")
 	o.prints("defaults delete --yes -o jsonpath=.source", "none")
 }
@@ -34,7 +37,7 @@ func TestDefaultsAreSetShownAndDeleted(t *testing.T) {
 func TestDefaultsAreAppliedToExistingQueues(t *testing.T) {
 	o := withOrders(t)
 	o.sh("queue configure mail --lease-time 7 --retry-limit 1 --task own", 0)
-	o.sh("defaults set --recommended --task other", 0)
+	o.sh("defaults set --recommended --retry-limit 10 --task other", 0)
 	before := o.optionsOf(t, "orders")
 	for line, code := range map[string]int{"defaults apply --dry-run -o table": 0, "defaults apply -o table": 1} {
 		plan := o.sh(line, code).stdout
@@ -45,9 +48,15 @@ func TestDefaultsAreAppliedToExistingQueues(t *testing.T) {
 	o.sh("defaults apply orders typo --yes", 1, `"typo"`)
 	o.prints("defaults apply mail --yes -o jsonpath=.documents[*].result", "changed")
 	require.Equal(t, before, o.optionsOf(t, "orders"))
-	require.Subset(t, o.optionsOf(t, "mail"), map[string]any{"leaseTime": 7.0, "task": "own", "retryLimit": 10.0, "retryDelayActive": true})
+	require.Subset(t, o.optionsOf(t, "mail"), map[string]any{"leaseTime": 7.0, "task": "own", "retryLimit": 10.0})
 	o.prints("defaults apply --yes -o jsonpath=.documents[*].result", "unchanged changed")
 	o.prints("defaults apply -o table", "Queue mail unchanged Queue orders unchanged")
+
+	o.sh("queue configure longer --completed-retention 30d", 0)
+	o.sh("queue configure dormant --retention 60 --retention-enabled=false", 0)
+	o.sh("defaults apply longer dormant --yes", 0)
+	require.Subset(t, o.optionsOf(t, "longer"), map[string]any{"completedRetentionSeconds": 30 * 86400.0, "maxDeliveries": 5.0})
+	require.Subset(t, o.optionsOf(t, "dormant"), map[string]any{"retentionEnabled": true, "retentionSeconds": 0.0})
 }
 
 func TestApplyAndExportUnderDefaults(t *testing.T) {
@@ -63,7 +72,7 @@ func TestApplyAndExportUnderDefaults(t *testing.T) {
 	require.Equal(t, "created created created", results(c, file))
 	require.Equal(t, "unchanged unchanged unchanged", results(c, file))
 	require.Equal(t, "unchanged", results(c, "name: bare"))
-	require.Subset(t, c.optionsOf(t, "bare"), map[string]any{"retryLimit": 8.0, "retryDelayActive": true, "namespace": "shop"})
+	require.Subset(t, c.optionsOf(t, "bare"), map[string]any{"retryLimit": 8.0, "retryDelay": 1000.0, "maxSize": 0.0, "namespace": "shop"})
 
 	require.Equal(t, "created", results(plain, "name: plain"))
 	for from, to := range map[*ctl]*ctl{c: plain, plain: c} {
@@ -77,7 +86,7 @@ func TestApplyAndExportUnderDefaults(t *testing.T) {
 	require.Equal(t, "changed changed", results(c, "[{name: bare}, {kind: QueueDefaults}]"))
 
 	older := plain.proxy(t, "/api/v1/queue-defaults", func(w http.ResponseWriter, r *http.Request, _ http.Handler) { http.NotFound(w, r) })
-	require.Equal(t, "unchanged", results(plain.with("QUEEN_SERVER="+older), "name: plain"))
+	require.Equal(t, "unchanged", results(plain.with("QUEEN_SERVER="+older), "{name: plain, config: {retryLimit: 3, retryDelay: 0, retryBackoff: 1}}"))
 }
 
 func TestTheManualsExampleCanBeAppliedAgain(t *testing.T) {

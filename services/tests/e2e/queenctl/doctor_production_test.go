@@ -31,7 +31,7 @@ func TestChecklistNamesTheSettingsOfATrial(t *testing.T) {
 func TestChecklistPassesOnlyWhenAllOfItHasRun(t *testing.T) {
 	t.Parallel()
 	inst := harness.StartSetup(t, harness.Setup{
-		Brokers: 2, Sweepers: 1, Server: true, Settings: map[string]string{"fsync": "on"}, Env: []string{"QUEEN_SHUTDOWN_DELAY_MS=1"},
+		Brokers: 2, Sweepers: 1, Server: true, Settings: map[string]string{"fsync": "on"}, Env: []string{"QUEEN_SHUTDOWN_DELAY_MS=1", harness.BuiltInDefaults},
 	})
 	harness.StartMaintainer(t, inst.DB)
 	c := newCtl(t, inst.Each[0], harness.DefaultTenant)

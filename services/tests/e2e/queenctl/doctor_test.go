@@ -96,10 +96,9 @@ func TestDoctorShowsAdviceWithoutFailing(t *testing.T) {
 	c := ownBroker(t)
 	harness.StartMaintainer(t, c.broker.DB)
 	c.PushTogether(t, "orders", "p", 1)
-	c.awaitFindings(t, 0, "", "info ", "queenctl defaults set --recommended", "Nothing is wrong.")
+	c.awaitFindings(t, 0, "", "info ", "queenctl queue configure orders --retry-limit 10 --retry-delay 2s --retry-backoff 2", "Nothing is wrong.")
 	require.Len(t, c.ok(t, "doctor").object(t)["suggestions"], 1)
-	c.ok(t, "defaults", "set", "--recommended")
-	c.ok(t, "defaults", "apply", "--yes")
+	c.ok(t, "queue", "configure", "orders", "--retry-limit", "10", "--retry-delay", "2s", "--retry-backoff", "2")
 	require.Empty(t, c.ok(t, "doctor").object(t)["suggestions"])
 }
 

@@ -20,21 +20,18 @@ func (o orders) typed(line string, code int, texts ...string) {
 	}
 }
 
-func TestTailLeavesNoGroupAndNoQueue(t *testing.T) {
+func TestTailLeavesNoGroup(t *testing.T) {
 	o := withOrders(t)
 	o.sh("queue configure orders --namespace shop", 0)
 	for _, line := range []string{"tail orders", "tail orders --wait", "tail orders --batch 2 --from-mode all", "tail --namespace shop"} {
 		require.Len(t, o.sh(line, 0).lines(), 6, line)
 	}
-	for _, line := range []string{"tail orders --from end", "tail typo", "tail typo --timeout 50ms", "tail typo --cg g", "tail typo --cg g --idle-millis 50"} {
-		require.Empty(t, o.sh(line, 0).stdout, line)
-	}
+	require.Empty(t, o.sh("tail orders --from end", 0).stdout)
 	killed := o.start(t, nil, "tail", "orders", "-f")
 	killed.await(t, "waiting for new messages")
 	require.NoError(t, killed.cmd.Process.Kill())
 	killed.wait(t)
 	o.column("cg list", "name", "")
-	o.column("queue list", "name", "orders")
 }
 
 func TestTailPrintsTheLinesOfAGroup(t *testing.T) {
@@ -52,16 +49,12 @@ func TestTailPrintsTheLinesOfAGroup(t *testing.T) {
 func TestTailFollowsQueuesThatAreCreatedLater(t *testing.T) {
 	o := withOrders(t)
 	o.sh("queue configure orders --namespace shop", 0)
-	byName, byLabel := o.start(t, nil, "tail", "later", "--from", "end", "-f"), o.start(t, nil, "tail", "--namespace", "shop", "--from", "end", "-f")
-	asGroup := o.start(t, nil, "tail", "later", "--cg", "g", "-f")
-	byName.await(t, "waiting for new messages")
+	byLabel := o.start(t, nil, "tail", "--namespace", "shop", "--from", "end", "-f")
 	byLabel.await(t, "waiting for new messages")
 	o.sh("queue configure later --namespace shop", 0)
 	o.PushQueued(t, harness.Item{Queue: "later", Payload: "first"})
-	for _, p := range []*process{byName, byLabel, asGroup} {
-		p.await(t, `"first"`)
-		require.Len(t, p.interrupt(t).exits(t, 0).lines(), 1)
-	}
+	byLabel.await(t, `"first"`)
+	require.Len(t, byLabel.interrupt(t).exits(t, 0).lines(), 1)
 }
 
 func TestAMisspeltGroupIsNotCreatedInSilence(t *testing.T) {
@@ -71,7 +64,7 @@ func TestAMisspeltGroupIsNotCreatedInSilence(t *testing.T) {
 		o.sh(line, 1, `did you mean "billing"?`, "--yes")
 		o.sh(line+" --dry-run", 0, `did you mean "billing"?`)
 	}
-	for _, line := range []string{"pop orders --cg biling", "tail orders --cg billng -q", "pop ordrs --cg billing --wait=false"} {
+	for _, line := range []string{"pop orders --cg biling", "tail orders --cg billng -q"} {
 		o.typed(line, 1, "beside", "--yes")
 	}
 	o.column("queue list", "name", "orders")
@@ -100,23 +93,32 @@ func TestSkippingAndDeletingNeedAConfirmation(t *testing.T) {
 		"bench --queue orders --total 1":              "1 test message",
 		"webhook set orders g --url http://localhost": "take over group",
 	} {
-		o.typed(line, 1, effect, "--yes")
+		o.sh(line, 1, effect, "--yes")
 	}
 	o.run(t, "", "replay", "orders", "--cg", "g", "--to", "in 1h").exits(t, 1, "skip 5 pending messages", "--yes")
 	o.run(t, "", "replay", "orders", "--cg", "g", "--to", "end").exits(t, 1, "skip 5 pending messages", "--yes")
 	o.run(t, "", "cg", "seek", "g", "orders", "--to", "in 1h").exits(t, 1, "skip 5 pending messages", "--yes")
-	o.sh("partition seek orders a --cg g", 1, "skip 2 pending messages", "--yes")
+	o.sh("cg seek g orders --partition a --offset 2", 1, "skip 1 pending message", "--yes")
+	o.sh("cg seek g orders --to 20270104 --yes", 1, "is not a time")
 	o.pending("5")
 	require.Equal(t, before, o.optionsOf(t, "orders"))
 
-	// A script has named these effects.
-	o.sh("cg seek g orders --partition a --offset 2", 0, "this will skip 1 pending message")
-	o.sh("partition seek orders a --cg g --to end", 0, "this will skip 1 pending message")
-	o.sh("queue configure orders --retention 1h", 0, "this will delete")
+	o.sh("queue configure orders --retention 1h --yes", 0)
 	o.typed("queue configure orders --retention 2h --completed-retention 3h", 0)
 	o.typed("cg seek g orders --to end --yes", 0)
 	o.pending("0")
 	o.typed("replay orders --cg g --to beginning", 0)
+}
+
+func TestAGroupIsDeletedFromSeveralQueuesOnlyOnRequest(t *testing.T) {
+	o := withOrders(t)
+	o.PushTogether(t, "mail", "a", 1)
+	o.sh("pop orders --cg g", 0)
+	o.sh("pop mail --cg g", 0)
+	o.sh("cg delete g --yes", 1, "reads 2 queues", "--all-queues")
+	o.column("cg list", "name", "g g")
+	o.sh("cg delete g --all-queues --yes", 0)
+	o.column("cg list", "name", "")
 }
 
 func TestOnlyATerminalIsToldThatThereWasNothingToDo(t *testing.T) {

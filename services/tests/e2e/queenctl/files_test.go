@@ -18,7 +18,7 @@ func TestPushKeepsOrQuestionsWhatAFileSays(t *testing.T) {
 	const wrapper = `{"queue":"q","partition":"a","transactionId":"t","offset":0,"data":1}`
 	for _, f := range []struct{ name, text, warning, stored string }{
 		{"no-header.csv", "a@example.com,A\nb@example.com,B\n", "looks like a value", `{"a@example.com":"b@example.com","A":"B"}`},
-		{"joined.csv", "a,b\n1,2\na,b\n3,4\n", "line 3 repeats the header", `{"a":"1","b":"2"} {"a":"3","b":"4"}`},
+		{"matches.csv", "home,away\nAway,Home\n3,4\n", "line 2 is pushed", `{"home":"Away","away":"Home"} {"home":"3","away":"4"}`},
 		{"line-ends.csv", "a\r\n\"1\r\n2\n3\r\"\r\n", "", `{"a":"1\r\n2\n3\r"}`},
 		{"inch.csv", "a,b\n1,27\" screen\n", "", `{"a":"1","b":"27\" screen"}`},
 		{"inch-header.csv", "w\";h\"\n1;2\n", "", `{"w\"":"1","h\"":"2"}`},
@@ -27,6 +27,9 @@ func TestPushKeepsOrQuestionsWhatAFileSays(t *testing.T) {
 		{"currency.csv", "A,EUR 1.50\nB,USD 7\n", "looks like a value", `{"A":"B","EUR 1.50":"USD 7"}`},
 		{"month.csv", "A;Jan 5, 2024\nB;May 7, 2024\n", "looks like a value", `{"A":"B","Jan 5, 2024":"May 7, 2024"}`},
 		{"numbered.csv", "Address 1,2024 sales\n12 Main St,7\n", "", `{"Address 1":"12 Main St","2024 sales":"7"}`},
+		{"empty-rows.csv", "a,b\n,\n1,2\n\n , \n", "not pushed: 2, the first on line 2", `{"a":"1","b":"2"}`},
+		{"empty-values.csv", "a,b\n\"\",\"\"\n\n\"\",\n", "", `{"a":"","b":""} {"a":"","b":""}`},
+		{"one-column.csv", "a\n1\n\n\"\"\n", "not pushed: 1, the first on line 3", `{"a":"1"} {"a":""}`},
 		{"export.jsonl", wrapper, "queenctl import", wrapper},
 		{"event.jsonl", `{"type":"paid","transactionId":"t","data":1}`, "", `{"type":"paid","transactionId":"t","data":1}`},
 	} {
@@ -35,6 +38,7 @@ func TestPushKeepsOrQuestionsWhatAFileSays(t *testing.T) {
 		require.Equal(t, f.warning == "", r.stderr == "", r)
 		require.Equal(t, f.stored, strings.Join(pushed(t, c, queue, "Default").Payloads(), " "))
 	}
+	c.run(t, "a,b\n1,2\n,\n", "ephemeral", "push", unique("file")).exits(t, 0, "not pushed: 1")
 	for _, key := range []string{"c ", " c", "c\u00a0", "\u200bc"} {
 		c.run(t, "k,v\nc,1\n"+key+",2\n", "push", "q", "--partition-key=k", "--dry-run").exits(t, 0, "line 3", `another partition than "c"`)
 	}
@@ -122,12 +126,12 @@ func TestAKilledImportGoesOnWithoutADedupWindow(t *testing.T) {
 	}
 }
 
-func TestApplyActivatesAnyRetryDelay(t *testing.T) {
+func TestApplyReadsTheFormerFlagOfTheRetryDelay(t *testing.T) {
 	t.Parallel()
 	c := newTenant(t)
-	for config, want := range map[string]string{"retryDelay: 1000": "true\n", "retryDelay: 1000, retryDelayActive: false": "false\n", "": "false\n"} {
+	for config, want := range map[string]string{"retryDelay: 1000, retryDelayActive: true": "1000\n", "retryDelay: 1000, retryDelayActive: false": "0\n"} {
 		c.run(t, "{name: q, config: {"+config+"}}", "apply", "-f", "-").exits(t, 0)
-		require.Equal(t, want, c.ok(t, "queue", "describe", "q", "-o", "jsonpath=.options.retryDelayActive").stdout, config)
+		require.Equal(t, want, c.ok(t, "queue", "describe", "q", "-o", "jsonpath=.options.retryDelay").stdout, config)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,14 +54,51 @@ func TestPopAckAndLeaseExtend(t *testing.T) {
 	c.run(t, "", "pop").exits(t, 1, "name either a queue")
 }
 
+func TestAckReportsEveryLateFailure(t *testing.T) {
+	o := withOrders(t)
+	for _, status := range []string{"--failed", "failed", "retry", "dlq"} {
+		lines := o.sh("pop orders -n 3 --partition a --cg g"+status, 0).lines()
+		o.run(t, lines[2], "ack", "--batch", "-").exits(t, 0)
+		late, args := lines[0]+"\n"+lines[1], []string{"ack", "--batch", "-", "-o", "ndjson"}
+		if status == "--failed" {
+			args = append(args, status)
+		} else {
+			late = strings.ReplaceAll(late, `"leaseId"`, `"status":"`+status+`","leaseId"`)
+		}
+		r := o.run(t, late, args...).exits(t, 0, "2 of the messages became dead letters")
+		require.Equal(t, []string{"true", "true"}, printedMember(t, r, "dlq"), status)
+		require.Len(t, o.sh("dlq list orders -o ndjson --cg g"+status, 0).lines(), 2, status)
+	}
+}
+
+func TestAFailedBatchComesAgainWhateverItsSizeAndOrder(t *testing.T) {
+	t.Parallel()
+	o := orders{newTenant(t), t}
+	o.PushTogether(t, "orders", "a", 1002) // more than queenctl acknowledges in one request
+	for _, c := range []struct {
+		n        int
+		reversed bool
+	}{{3, false}, {3, true}, {1002, false}, {1002, true}} {
+		pop := fmt.Sprintf("pop orders -n %d --cg g%[1]d%t", c.n, c.reversed)
+		lines := o.sh(pop, 0).lines()
+		if c.reversed {
+			slices.Reverse(lines)
+		}
+		require.Len(t, o.run(t, strings.Join(lines, "\n"), "ack", "--batch", "-", "--failed", "-o", "ndjson").exits(t, 0).lines(), c.n)
+		require.Len(t, o.sh(pop, 0).lines(), c.n)
+		o.run(t, lines[0], "ack", "--batch", "-", "--failed").exits(t, 1, "rejected 1 of 1")
+	}
+}
+
 func TestPopAndTailAcceptFlagsWithoutEffect(t *testing.T) {
 	t.Parallel()
 	c, queue := shared(t), unique("pop")
 	c.PushTogether(t, queue, "a", 2)
 	for _, flags := range []string{"--since=now", "--from-mode=new"} {
-		require.Len(t, c.run(t, "", "pop", queue, "--auto-ack", flags).exits(t, 0, "no effect without --cg").lines(), 1)
+		c.run(t, "", "pop", queue, "--auto-ack", flags).exits(t, 1, "need --cg")
 	}
-	require.Empty(t, c.run(t, "", "pop", queue, "--since=now", "-n=2", "--batch=1", "--wait=false", "--timeout=1h").exits(t, 4).stderr)
+	require.Len(t, c.ok(t, "pop", queue, "--auto-ack", "-n=2").lines(), 2)
+	require.Empty(t, c.run(t, "", "pop", queue, "-n=2", "--batch=1", "--wait=false", "--timeout=1h").exits(t, 4).stderr)
 	require.Equal(t, queue, c.run(t, "", "pop", queue, "--cg=yaml", "-o", "yaml").exits(t, 0, "-o has no effect").object(t)["queue"])
 	require.Len(t, c.ok(t, "pop", queue, "--cg=g", "--partition=a", "--max-partitions=4").lines(), 1)
 	require.Len(t, c.run(t, "", "tail", queue, "--from=beginning", "--from-mode=new").exits(t, 0, "--from overrides").lines(), 2)
@@ -95,10 +133,10 @@ func TestTailContinuesAndLeavesNoLease(t *testing.T) {
 	c, queue := shared(t), unique("tail")
 	c.PushTogether(t, queue, "a", 5)
 	require.Equal(t, []string{"0", "1", "2"}, printedMember(t, c.ok(t, "tail", queue, "--cg", "g", "-n", "3", "--batch", "2", "--concurrency", "64"), "offset"))
-	rest := c.ok(t, "tail", queue, "--cg", "g", "--from", "beginning", "--idle-millis", "50").exits(t, 0, "continues where it was")
+	rest := c.ok(t, "tail", queue, "--cg", "g", "--from", "beginning", "--idle-millis", "50", "--auto-ack").exits(t, 0, "continues where it was")
 	require.Equal(t, []string{"3", "4"}, printedMember(t, rest, "offset"))
 
-	following := c.start(t, nil, "tail", queue, "--cg", "g", "-f")
+	following := c.start(t, nil, "tail", queue, "--cg", "g", "-f", "--yes")
 	c.PushQueued(t, harness.Item{Queue: queue, Partition: "a", Payload: "later"})
 	following.await(t, "later")
 	following.interrupt(t).exits(t, 0)
@@ -178,6 +216,5 @@ func TestEphemeralBatchesBadInputAndUnknownQueues(t *testing.T) {
 	c.run(t, "", "eph", "reset", queue).exits(t, 1, "--yes")
 	require.Contains(t, c.ok(t, "eph", "reset", queue, "--yes").object(t), "dropped")
 	require.Equal(t, true, c.ok(t, "eph", "delete", queue, "--yes").object(t)["deleted"])
-	require.Empty(t, c.run(t, "", "eph", "delete", queue, "--yes").exits(t, 4).stderr)
-	c.run(t, "", "eph", "reset", queue, "--yes").exits(t, 4)
+	c.run(t, "", "eph", "delete", queue, "--yes").exits(t, 1, "does not exist")
 }

@@ -189,7 +189,7 @@ func TestImportKeepsWhatExportWrote(t *testing.T) {
 	t.Parallel()
 	c, queue := shared(t), unique("import")
 	exported := `{"queue":"old","partition":"p","offset":4,"transactionId":"a","headers":{"h":"v"},"data":{"n" : 1.10,"n":"<"}}
-{"queue":"old","partition":"p","createdAt":"2026-01-01T00:00:00Z","partitionId":"x","transactionId":"b","data":null}
+{"queue":"old","partition":"p","createdAt":"2026-01-01T00:00:00Z","partitionId":"x","traceId":"t","transactionId":"b","data":null}
 `
 	r := c.run(t, exported, "import", queue).exits(t, 0)
 	require.Equal(t, "queued=2 duplicate=0 failed=0\n", r.stdout)
@@ -199,9 +199,28 @@ func TestImportKeepsWhatExportWrote(t *testing.T) {
 	require.Equal(t, []string{`{"n" : 1.10,"n":"<"}`, "null"}, got.Payloads())
 	require.Equal(t, "a", got.Messages[0].TransactionID)
 	require.JSONEq(t, `{"h":"v"}`, string(got.Messages[0].Headers))
+	require.JSONEq(t, `{"traceId":"t"}`, string(got.Messages[1].Headers))
 
-	c.run(t, `{"data":1,"partiton":"p"}`, "import", queue).exits(t, 0, `"partiton" is ignored`)
+	for _, command := range [][]string{{"import", queue}, {"push", queue, "--wrapped"}} {
+		c.run(t, `{"data":1,"partiton":"p"}`, command...).exits(t, 1, `line 1: the member "partiton" is unknown`, "may have partition", "0 messages sent")
+	}
+	c.run(t, `{"data":null,"error":"encryption_key_missing"}`, "import", queue).exits(t, 1, "could not be read")
 	c.run(t, `{"id":1}`, "import", queue).exits(t, 1, `"data" is missing`)
+}
+
+func TestPrintedMessagesCanBePushedAgain(t *testing.T) {
+	o := withOrders(t)
+	o.settle("g", "a", "dlq", 1)
+	o.sh("dlq redrive orders --yes", 0)
+	o.settle("g", "a", "dlq", 3)
+	for i, line := range []string{
+		"export orders", "peek orders", "peek orders -o json", "tail orders", "tail orders --no-group", "pop orders -n 9",
+		"dlq list orders", "dlq list orders -o ndjson",
+	} {
+		printed, queue := o.sh(line, 0).stdout, fmt.Sprint("copy", i)
+		o.run(t, printed, "push", queue, "--wrapped").exits(t, 0)
+		require.Contains(t, printedMember(t, o.sh("export "+queue+" --partition a", 0), "data"), "2", line)
+	}
 }
 
 func TestImportWarnsAboutIDsThatAnEarlierPartStored(t *testing.T) {

@@ -24,7 +24,7 @@ func TestAQueueOutsideTheTokensListIsForbiddenAndNotUnknown(t *testing.T) {
 	} {
 		require.NotContains(t, o.sh(line, 3, `it may use ["billing.*"]`).stderr, "not exist", line)
 	}
-	o.sh("tail billing.new", 0, "did not exist")
+	o.sh("tail billing.new", 1, "does not exist")
 	require.Contains(t, o.run(t, "", "doctor").stdout, "only the token's queues: billing.*")
 	require.Contains(t, limitedTo().sh("doctor", 3).stdout, "list of queues is empty")
 }

@@ -48,7 +48,7 @@ func TestOnlyTailWithAGroupConsumes(t *testing.T) {
 	require.NotContains(t, c.ok(t, "cg", "list").stdout, queue)
 
 	require.Len(t, c.ok(t, "tail", queue, "--cg", "g", "--from", "beginning", "-f", "-n", "2").lines(), 2)
-	second := c.ok(t, "tail", queue, "--cg", "g", "--from", "beginning", "-f", "-n", "1")
+	second := c.ok(t, "tail", queue, "--cg", "g", "--from", "beginning", "-f", "-n", "1", "--yes")
 	require.Contains(t, second.stdout, `"data":3`)
 	require.Contains(t, second.stderr, "continues where it was")
 }
@@ -86,5 +86,5 @@ func TestEphemeralCommands(t *testing.T) {
 	})
 	harness.Eventually(t, time.Minute, "the pop waits", func() bool { return strings.Contains(c.ok(t, "ephemeral", "depth", queue).stdout, "late") })
 	c.run(t, "", "ephemeral", "delete", queue, "--yes").exits(t, 0, `group "late" is still polling`)
-	c.run(t, "", "ephemeral", "delete", queue, "--yes").exits(t, 4)
+	c.run(t, "", "ephemeral", "delete", queue, "--yes").exits(t, 1, "does not exist")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-func TestOnlyGroupReplaysToTheGroupThatFailed(t *testing.T) {
+func TestAReplayGoesToTheGroupThatFailed(t *testing.T) {
 	o := withOrders(t)
 	for _, group := range []string{"g", "h", "gone"} {
 		o.settle(group, "a", "dlq", 1)
@@ -18,29 +18,32 @@ func TestOnlyGroupReplaysToTheGroupThatFailed(t *testing.T) {
 	o.settle("fine", "a", "completed", 3)
 	o.sh("cg delete gone --yes", 0)
 	const others = `another group gave up: "fine", "h"`
-	o.sh("dlq redrive orders --cg g", 1, others, "--yes")
-	require.Equal(t, []string{"fine", "h"}, o.sh("dlq redrive orders --cg g --dry-run -o jsonpath=.repeatedFor[*]", 0, others).lines())
-	o.sh("dlq redrive orders --only-group --to-queue other --yes", 1, "excludes --to-queue")
+	o.sh("dlq redrive orders --only-group=false --cg g", 1, others, "--yes")
+	require.Equal(t, []string{"fine", "h"}, o.sh("dlq redrive orders --only-group=false --cg g --dry-run -o jsonpath=.repeatedFor[*]", 0, others).lines())
+	o.sh("dlq redrive orders --cg g --to-queue other", 1, `every group of queue "other"`)
+	o.PushTogether(t, "other", "a", 1)
+	o.sh("pop other --cg fine", 0)
+	o.sh("dlq redrive orders --cg g --to-queue other", 1, "the group that failed")
 
 	require.Equal(t, "replayed=2 duplicate=0 gone=0 failed=0 not-sent=0 group-deleted=1\n",
-		o.sh("dlq redrive orders --only-group --yes", 2, "no longer reads the queue").stdout)
+		o.sh("dlq redrive orders --yes", 2, "does not read the destination").stdout)
 	o.pending("6")
 	o.prints("queue depth orders --cg fine -o jsonpath=.pending", "3")
 	o.column("messages list --queue orders --partition a --cg fine", "offset", "2 1 0")
-	o.sh("dlq retry orders --only-group --yes "+o.DLQ(t, "orders", "")[0].ID, 1, "leave out --only-group")
+	o.sh("dlq retry orders --yes "+o.DLQ(t, "orders", "")[0].ID, 1, "--only-group=false")
 	o.sh("dlq drain orders --yes", 0)
 
 	failed := o.settle("g", "b", "dlq", 1)
 	address := failed.PartitionID + " " + failed.TransactionID
 	o.prints("dlq describe orders -o jsonpath=.consumerGroup "+address, "g")
-	o.sh("dlq retry "+address, 1, others, "--yes")
-	require.Empty(t, o.sh("dlq retry orders --only-group --yes "+address, 0).stderr)
+	o.sh("dlq retry --only-group=false "+address, 1, others, "--yes")
+	require.Empty(t, o.sh("dlq retry orders --yes "+address, 0).stderr)
 	replay := o.settle("g", "b", "dlq", 3)
 	require.Contains(t, o.tableWords(t, "messages", "get", replay.PartitionID, replay.TransactionID), "Replay of: "+failed.TransactionID+" Only for: g")
 	for _, line := range []string{"dlq list orders --limit 1 -o wide", "messages list --queue orders --limit 1 -o wide"} {
 		require.True(t, strings.HasSuffix(o.sh(line, 0).stdout, failed.TransactionID+"\n"), line)
 	}
-	o.sh("dlq retry --yes "+o.DLQ(t, "orders", "")[0].ID, 0, others)
+	o.sh("dlq retry --only-group=false --yes "+o.DLQ(t, "orders", "")[0].ID, 0, others)
 	for _, line := range []string{"peek orders -n 0", "tail orders", "export orders"} {
 		require.Equal(t, 1, strings.Count(o.sh(line, 0).stdout, `"replayOf"`), line)
 	}

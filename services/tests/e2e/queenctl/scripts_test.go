@@ -2,6 +2,10 @@ package queenctl_test
 
 import (
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,8 +13,7 @@ import (
 
 func TestNamesAndFlagsOfTheOriginal(t *testing.T) {
 	o := withOrders(t)
-	o.sh("queue configure mail --priority 0", 0, "priority", "no effect")
-	o.sh("queue configure mail --priority 5 --namespace shop --task send", 0, "priority", "no effect")
+	o.sh("queue configure mail --priority 5 --namespace shop --task send", 0)
 	o.prints("queues describe mail -o jsonpath=.priority", "5")
 	o.sh("queue configure orders --namespace shop", 0)
 	o.PushTogether(t, "audit", "p", 1)
@@ -72,20 +75,71 @@ func TestMessagesHaveTheStatusOfTheNamedGroup(t *testing.T) {
 	require.JSONEq(t, "[]", o.sh("messages list --cg typo", 0, `"typo"`).stdout)
 }
 
-func TestPopAndTailNameASimilarQueue(t *testing.T) {
-	o := withOrders(t)
-	const advice = `did you mean "orders"?`
-	o.sh("tail order --no-group", 1, advice)
-	o.sh("pop odrers --wait=false", 4, `queue "odrers" did not exist`, advice)
-	o.sh("tail Orders", 0, "did not exist", advice)
-	o.sh("pop mail --wait=false", 4, "did not exist; see 'queenctl queue list'")
-	require.Empty(t, o.sh("pop quiet --wait=false -q", 4).stderr)
-	require.Empty(t, o.sh("pop orders", 0).stderr)
+func TestACommandThatNamesAMissingQueueFailsAndCreatesNone(t *testing.T) {
+	t.Parallel()
+	o := orders{ownBroker(t), t}
+	o.PushTogether(t, "orders", "a", 1)
+	o.sh("defaults set --recommended", 0)
+	o.run(t, "kind: ConsumerGroup\nname: g\nqueue: odrers", "apply", "-f", "-").exits(t, 1, `"odrers"`)
+	o.sh("analytics queue-ops --queue=", 1, "must not be empty")
+	for line := range strings.SplitSeq(`pop Q,pop Q --cg g --from-mode new,tail Q,tail Q -f,tail Q --no-group,tail Q --cg g --from end,peek Q,export Q,`+
+		`purge Q --yes,wait Q --cg g,status Q,top Q,stuck Q,pause Q --cg g --allow-new,resume Q --cg g,skip Q --cg g --partition p --yes,`+
+		`replay Q --cg g --to 1h --yes,cg seek g Q --to end --yes,cg list --queue Q,cg describe g --queue Q,cg delete g --queue Q --yes,`+
+		`queue describe Q,queue depth Q,queue stats Q,queue export Q,queue delete Q --yes,queue end-encryption Q --yes,`+
+		`partition list Q,partition describe Q p,partition search p --queue Q,partition seek Q p --cg g --yes,`+
+		`messages list --queue Q,messages search id --queue Q,dlq list Q,dlq describe Q id,dlq retry Q id --yes,dlq drain Q --yes,`+
+		`dlq redrive Q --yes,dlq redrive Q --to-queue new --yes,limits set Q --cg g --rate 1 --allow-new,limits get Q --cg g,limits delete Q --cg g,`+
+		`analytics backlog --queue Q,analytics queue-lag --queue Q,analytics queue-parked --queue Q,analytics retention --queue Q,analytics worker --queue Q,`+
+		`defaults apply Q --yes,defaults apply orders Q --dry-run,queue export orders Q,top orders Q,bench --queue Q --auto-create=false,`+
+		`dlq list --queue Q,dlq drain Q --dry-run,dlq redrive Q --dry-run,purge Q --dry-run,export Q -f out,webhook rotate-secret Q g,webhook export --queue Q,`+
+		`analytics overview --queue Q,analytics queue-ops --queue Q,timer get Q k,timer list Q,timer count Q k,timer stuck Q,timer cancel Q k --yes,`+
+		`schedule get Q k,schedule list Q,schedule pause Q k,schedule resume Q k,schedule delete Q k --yes,`+
+		`webhook list Q,webhook get Q g,webhook export Q,webhook test Q g,webhook delete Q g --yes,`+
+		`ephemeral pop Q,ephemeral ack Q 1,ephemeral depth Q,ephemeral reset Q --yes,ephemeral delete Q --yes`, ",") {
+		t.Run(line, func(t *testing.T) {
+			o.run(t, "", strings.Fields(strings.ReplaceAll(line, "Q", "odrers"))...).exits(t, 1, `queue "odrers" does not exist`)
+		})
+	}
+	o.column("queue list", "name", "orders")
+	o.column("ephemeral queues", "queue", "")
+}
+
+// No sweeper runs, so none of these queues is created.
+func TestAQueueWhoseFirstMessageIsOnItsWayCanBeRead(t *testing.T) {
+	t.Parallel()
+	o := orders{ownBroker(t), t}
+	o.sh("timer set timed k 1 --in 1h", 0)
+	o.sh("schedule set scheduled k 1 --every 1h", 0)
+	o.broker.DB.Exec(t, `SELECT queen.send('staged', '1')`)
+	for _, queue := range []string{"timed", "scheduled", "staged"} {
+		o.sh("tail "+queue, 0)
+		o.sh("pop "+queue+" --wait=false", 4)
+	}
+}
+
+func TestAQueueIsNotCalledMissingIfALookupFailed(t *testing.T) {
+	t.Parallel()
+	o := orders{ownBroker(t), t}
+	target, err := url.Parse(o.broker.URL)
+	require.NoError(t, err)
+	for _, list := range []string{"timers", "schedules", "staging"} {
+		for status, want := range map[int]string{http.StatusForbidden: "does not exist", http.StatusInternalServerError: "lookup failed"} {
+			proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if strings.Contains(r.URL.Path, list) {
+					http.Error(w, `{"error":"lookup failed"}`, status)
+					return
+				}
+				httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
+			}))
+			t.Cleanup(proxy.Close)
+			require.Contains(t, o.run(t, "", "pop", "unknown", "--server", proxy.URL).stderr, want, list)
+		}
+	}
 }
 
 func TestTheLikeliestQueueIsNamed(t *testing.T) {
 	o := withOrders(t)
-	o.sh("pop order --wait=false", 4)
+	o.PushTogether(t, "order", "p", 1)
 	for _, c := range []struct{ typed, meant string }{
 		{"orderz", "orders"}, {"orders-ue", "orders-eu"}, {"invoices", "shop.invoices"}, {"注文歴", "注文履歴"},
 	} {

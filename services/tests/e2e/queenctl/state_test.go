@@ -54,6 +54,7 @@ func TestTimer(t *testing.T) {
 	c.broker.DB.Exec(t, `UPDATE queen.log_timers SET attempts = 1 WHERE queue = $1`, queue)
 	require.Contains(t, c.ok(t, "timer", "stuck").stdout, queue)
 
+	c.ok(t, "queue", "configure", queue)
 	require.Equal(t, "cancelled", c.ok(t, "timer", "cancel", queue, "k", "--yes").object(t)["status"])
 	c.run(t, "", "timer", "cancel", queue, "k", "--yes").exits(t, 4)
 	c.run(t, "", "timer", "get", queue, "k").exits(t, 4)
@@ -71,6 +72,7 @@ func TestSchedule(t *testing.T) {
 	require.Contains(t, c.ok(t, "schedule", "list", queue, "-o", "table").stdout, "@yearly")
 	require.Contains(t, c.ok(t, "schedule", "list").stdout, queue)
 
+	c.ok(t, "queue", "configure", queue)
 	require.Equal(t, true, c.ok(t, "schedule", "delete", queue, "k", "--yes").object(t)["deleted"])
 	c.run(t, "", "schedule", "delete", queue, "k", "--yes").exits(t, 4)
 	c.run(t, "", "schedule", "get", queue, "k").exits(t, 4)

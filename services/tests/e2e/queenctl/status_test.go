@@ -27,7 +27,7 @@ func TestStatusAndLabels(t *testing.T) {
 	require.Regexp(t, `^Queues: 1 Partitions: \d+ Messages: \d+ Pending: \d+ Processing: 0 Completed: 0 Dead letters: 0 Largest lag: \d`, c.tableWords(t, "status"))
 	require.Equal(t, "Queue: a/b Namespace: shop Task: bill Messages: 3 Pending: 3 Processing: 0 Completed: 0 Dead letters: 0", c.tableWords(t, "status", "a/b"))
 	require.Contains(t, c.tableWords(t, "status", "a/b", "--partitions"), " p1 3 3 0 0 0 ")
-	c.run(t, "", "status", "missing").exits(t, 1, `"missing"`, "HTTP 404")
+	c.run(t, "", "status", "missing").exits(t, 1, `"missing"`, "does not exist")
 	c.run(t, "", "status", "").exits(t, 1, "empty")
 	c.run(t, "", "status", "--partitions").exits(t, 1, "needs a queue")
 

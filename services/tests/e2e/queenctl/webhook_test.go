@@ -122,14 +122,15 @@ func TestWebhookIsInspectedAndDeleted(t *testing.T) {
 	c.PushTogether(t, "q", "p", 2)
 	c.ok(t, "replay", "q", "--cg", "g", "--to", "beginning")
 	c.setWebhook(t, "--retry-limit 0").exits(t, 1, "--url")
-	c.setWebhook(t, "--retry-limit 0 --url "+receiver.URL).exits(t, 0, "the group already exists")
+	c.setWebhook(t, "--retry-limit 0 --url "+receiver.URL).exits(t, 1, "the group already exists", "--yes")
+	c.setWebhook(t, "--retry-limit 0 --yes --url "+receiver.URL).exits(t, 0)
 	c.run(t, "", "webhook", "set", "q", "second", "--url", receiver.URL).exits(t, 1, "QUEEN_WEBHOOK_MAX_PER_TENANT")
-	c.run(t, "", "tail", "q", "--cg", "g", "--follow").exits(t, 1, "webhook", "queenctl peek")
+	c.run(t, "", "tail", "q", "--cg", "g", "--follow", "--yes").exits(t, 1, "webhook", "queenctl peek")
 	require.Subset(t, c.run(t, "", "webhook", "test", "q", "g").exits(t, 1, "418").object(t), map[string]any{"delivered": false})
 	harness.Eventually(t, time.Minute, "the webhook fails", func() bool { return c.Get(t, harness.WebhookPath("q", "g")).Object(t)["state"] == "failing" })
 	require.Regexp(t, `q +g +failing +http.*418`, c.ok(t, "webhook", "list", "-o", "table").stdout)
 	require.Regexp(t, `(?s)State: +failing.* p +0 +1 .*418`, c.ok(t, "webhook", "get", "q", "g", "-o", "table").stdout)
-	require.Empty(t, c.ok(t, "webhook", "list", "--queue", "other", "-o", "ndjson").exits(t, 0, "does not exist").stdout)
+	c.run(t, "", "webhook", "list", "--queue", "other").exits(t, 1, "does not exist")
 	require.Contains(t, c.ok(t, "__complete", "webhook", "get", "q", "").lines(), "g")
 
 	c.run(t, "", "webhook", "delete", "q", "g").exits(t, 1, "--yes")
@@ -147,6 +148,7 @@ func TestWebhookCommandsSayWhyTheyAreUnavailable(t *testing.T) {
 	c.run(t, "", "webhook", "list").exits(t, 0, "QUEEN_WEBHOOK_ALLOW")
 	c.run(t, "name: q\n---\n"+webhookDocument(url, ""), "apply", "-f", "-").exits(t, 1, "QUEEN_WEBHOOK_ALLOW", "nothing was changed")
 
+	c.PushTogether(t, "q", "p", 1)
 	old := c.proxy(t, "/api/v1/webhooks/", func(w http.ResponseWriter, r *http.Request, broker http.Handler) {
 		r.URL.Path = "/api/v1/unknown"
 		broker.ServeHTTP(w, r)
