@@ -50,16 +50,6 @@ func TestAckAboveTheLeasedBatchIsUnresolvable(t *testing.T) {
 	require.Equal(t, int64(-1), b.DB.Committed(t, q, "p", harness.QueueMode))
 }
 
-func TestAckWithoutALeaseAnywhereIsUnbounded(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	ids := b.PushEach(t, q, "p", 4)
-	p := b.Pop(t, q, "batch=1")
-	b.AckOK(t, "", p.Acks("retry")...)
-	b.AckOK(t, "", harness.Ack{TransactionID: ids[2], PartitionID: p.PartitionID})
-	require.Equal(t, numbers(3, 4), b.Pop(t, q, "").Payloads())
-}
-
 // An ack falls back from the sidecar to the segments only below txns_start.
 func TestHashesLostAboveThePurgeWatermarkAreUnresolvable(t *testing.T) {
 	t.Parallel()

@@ -94,6 +94,6 @@ func TestItemsWithoutALeaseStopAtAFailedItemToo(t *testing.T) {
 		results(b.Ack(t, "", acks...)))
 	require.Equal(t, numbers(0, 2), b.Pop(t, q, "batch=2").Payloads())
 
-	// The first item's lease has ended, which does not affect the second item.
-	require.Equal(t, []result{{err: leaseText}, {success: true, released: true}}, results(b.Ack(t, "", acks...)))
+	// The request is repeated under the next lease. Its second item must not complete the message that failed.
+	require.Equal(t, []result{{err: leaseText}, {success: true, unapplied: true}}, results(b.Ack(t, "", acks...)))
 }

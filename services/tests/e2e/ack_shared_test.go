@@ -54,7 +54,7 @@ func TestFailingManyPartitionsTakesFewTransactions(t *testing.T) {
 		{"retry", `{}`, "retry", "committed = -1 AND batch_retry_count = 0 AND worker_id IS NULL", 4, 0},
 		{"partly", `{}`, "completed", "committed = 0 AND worker_id IS NOT NULL", 4, 0},
 		{"halted", `{"retryLimit":0,"onExhausted":"halt"}`, "failed", "halted_offset = 0 AND last_error = partition_id::text", 4, 0},
-		{"exhausted", `{"retryLimit":0}`, "failed", passed, 12, many},
+		{"exhausted", `{"retryLimit":0,"onExhausted":"dlq"}`, "failed", passed, 12, many},
 		{"transaction", `{}`, "dlq", passed, 6, many},
 		{"old", `{}`, "dlq", passed, 20, many},
 	} {

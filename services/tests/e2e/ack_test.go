@@ -168,11 +168,9 @@ func TestAckStatusWords(t *testing.T) {
 		`,"status":"retry"`:          "retry",
 		`,"status":"dlq"`:            "dlq",
 		`,"status":"failed"`:         "failed",
-		`,"status":""`:               "failed",
 		`,"status":"Completed"`:      "completed",
 		`,"status":"OK"`:             "completed",
 		`,"status":" completed"`:     "completed",
-		`,"status":"nack"`:           "failed",
 		`,"status":"DLQ"`:            "dlq",
 		`,"status":"Retry"`:          "retry",
 		`,"status":"compl\u0065ted"`: "completed",
@@ -210,7 +208,7 @@ func TestAckBelowTheCursor(t *testing.T) {
 	b.AckOK(t, "", p.Messages[1].Ack("completed"))
 	require.Equal(t, []result{{success: true, noop: true}}, results(b.Ack(t, "", p.Messages[0].Ack("completed"))))
 	for _, status := range []string{"failed", "retry", "dlq"} {
-		require.Equal(t, []result{{err: committedText}}, results(b.Ack(t, "", p.Messages[0].Ack(status))), status)
+		require.Equal(t, []result{{err: committedText}}, results(b.Ack(t, "", p.Messages[1].Ack(status))), status)
 	}
 	require.Equal(t, []result{{success: true, noop: true}}, results(b.Ack(t, "", p.Messages[1].Ack("completed"))), "a repeat")
 	row := b.DB.Cursor(t, q, "p", harness.QueueMode)

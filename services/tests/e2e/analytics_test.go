@@ -296,7 +296,6 @@ func checkVolume(t *testing.T, b *harness.Broker, q string) {
 	require.InDelta(t, 6, sumOf(points, "messages"), 0)
 	requireMillisecond(t, points[0].(object)["timestamp"])
 	require.Equal(t, "minute", getObject(t, b, "/api/v1/status/analytics?interval=minute")["interval"])
-	require.Equal(t, "hour", getObject(t, b, "/api/v1/status/analytics?interval=fortnight")["interval"])
 	require.InDelta(t, 0, sumOf(getObject(t, b, "/api/v1/status/analytics?namespace=nobody")["dataPoints"].([]any), "messages"), 0)
 }
 

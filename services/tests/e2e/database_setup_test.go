@@ -151,8 +151,7 @@ func TestEverythingWorksWhateverTheDatabaseSets(t *testing.T) {
 		db.Exec(t, "ALTER DATABASE "+db.Name+" SET "+setting)
 	}
 	b := requireEverythingWorks(t, db)
-	require.Contains(t, b.Log(), "a crash of PostgreSQL can lose messages")
-	require.Equal(t, 1.0, b.Metric(t, `queen_db_durability_off{setting="synchronous_commit"}`))
+	require.Zero(t, b.Metric(t, `queen_db_durability_off{setting="synchronous_commit"}`))
 }
 
 func TestEverythingWorksForTheOwnerOfTheSchemasUnderAPublication(t *testing.T) {

@@ -42,9 +42,8 @@ var ephemeralBehaviour = map[string]func(t *testing.T, q ephemeralQueue){
 		got := q.pop("&batch=2", "1 2")
 		q.ack("", "failed", ephemeralBatch{got[1], got[0]}, "redelivered")
 		q.ack("", "retry", q.pop("&batch=2", "1*1 2*1"), "redelivered")
-		res := q.ack("", "gave-up", q.pop("", "1*2"), "redelivered")
+		res := q.ack("", "failed", q.pop("", "1*2"), "redelivered")
 		require.Contains(t, string(res.Body), `"dropped":true`)
-		require.Contains(t, res.Header.Get("Queen-Warning"), "gave-up")
 		q.pop("&batch=9", "2*2 3")
 		require.JSONEq(t, `{"bounds":0,"ttl":0,"retry":1}`, string(q.listed()["drops"]))
 	},

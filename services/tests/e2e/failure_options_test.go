@@ -17,32 +17,44 @@ func mergeOptions(t *testing.T, b *harness.Broker, queue, options string) map[st
 	return a.Object(t)["options"].(map[string]any)
 }
 
-func TestRetryDelayBecomesActiveWhenItIsNamed(t *testing.T) {
+func TestNewQueuesRetryTenTimesFromTwoSeconds(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t, harness.BuiltInDefaults)
+	b.Configure(t, "configured", `{}`)
+	b.Pop(t, "popped", "")
+	for _, q := range []string{"configured", "popped", "pushed"} {
+		b.PushQueued(t, harness.Item{Queue: q, Payload: 1})
+		requireOptions(t, b.Client, q, object{"retryLimit": 10, "retryDelay": 2000, "retryBackoff": 2, "maxDeliveries": 0, "retentionEnabled": false})
+		for _, seconds := range []float64{2, 4, 8} {
+			var popped struct{ Messages []members }
+			b.Get(t, "/api/v1/pop/queue/"+q+"?wait=true&consumerGroup="+q).Into(t, &popped)
+			require.Equal(t, http.StatusOK, b.Post(t, "/api/v1/ack", mustJSON(t, with(popped.Messages[0], "status", "failed"))).Status)
+			wait := harness.Value[float64](t, b.DB, `SELECT extract(epoch FROM retry_at - failed_at)::float8 FROM queen.log_consumers WHERE consumer_group = $1`, q)
+			require.InEpsilon(t, seconds, wait, 0.11, q)
+			if q != "pushed" || seconds == 8 { // one queue is enough to wait for
+				break
+			}
+		}
+	}
+}
+
+func TestTheFormerActiveFlagsSwitchNothingOn(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	for _, step := range []struct {
-		options       string
-		merge, active bool
+		options     string
+		delay, size float64
 	}{
-		{`{"retryDelay":1000}`, false, false},
-		{`{"retryDelay":1000,"retryDelayActive":true}`, false, true},
-		{`{"leaseTime":5}`, true, true},
-		{`{"leaseTime":5}`, false, false},
-		{`{"retryDelay":"999"}`, true, true},
-		{`{"retryDelay":1000}`, true, true},
-		{`{"retryDelay":null}`, true, false},
-		{`{"retryDelay":5000,"retryDelayActive":false}`, false, false},
-		{`{}`, true, false},
-		{`{"retryDelay":5000,"retryDelayActive":null}`, true, true},
-		{`{"retryDelay":1000}`, false, false},
+		{`{"retryDelay":1000,"maxSize":5}`, 1000, 5},
+		{`{"retryDelay":7,"retryDelayActive":true,"maxSize":6,"maxSizeActive":true}`, 7, 6},
+		{`{"retryDelayActive":false}`, 0, 6},
+		{`{"retryDelayActive":true}`, 1000, 6},
+		{`{"retryDelay":7,"retryDelayActive":false,"maxSize":6,"maxSizeActive":false}`, 0, 0},
 	} {
-		if !step.merge {
-			b.Configure(t, q, step.options)
-			step.options = `{}`
-		}
-		options := mergeOptions(t, b, q, step.options)
-		require.Equal(t, step.active, options["retryDelayActive"], step)
-		require.Equal(t, options, b.Configure(t, q, mustJSON(t, options))["options"], "written back after %v", step)
+		require.Equal(t, with(optionDefaults(), "retryDelay", step.delay, "maxSize", step.size), mergeOptions(t, b, q, step.options), step)
+		read := b.Get(t, "/api/v1/resources/queues/"+q).Object(t)["options"].(members)
+		require.Equal(t, step.delay > 0, read["retryDelayActive"] == true, "the libraries of 0.4.0 read the flag: %v", step)
+		require.Subset(t, b.Configure(t, q, mustJSON(t, read))["options"], members{"retryDelay": step.delay, "maxSize": step.size}, "written back after %v", step)
 	}
 }
 
@@ -75,20 +87,20 @@ func TestWarningsNameTheCauseOrTheAlternative(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	for options, want := range map[string][2]string{
-		`{"ttl":60}`:         {"ttl", "maxWaitTimeSeconds"},
-		`{"priority":1}`:     {"priority", "separate queue"},
-		`{"retryBackoff":2}`: {"retryBackoff", "retryDelayActive"},
-		`{"retryDelay":50,"retryDelayActive":false}`:     {"retryDelay", "inactive"},
+		`{"ttl":3600}`:       {"ttl", "maxWaitTimeSeconds"},
+		`{"priority":1}`:     {},
+		`{"retryBackoff":3}`: {"retryBackoff", "retryDelay is 0"},
+		`{"retryDelay":50,"retryDelayActive":false}`:     {"retryDelay", "retryDelayActive"},
 		`{"retryDelay":50,"retryLimit":0}`:               {"retryDelay", "retryLimit"},
 		`{"retryDelay":300001}`:                          {"retryDelay", "retryMaxDelay"},
-		`{"retryDelay":300000,"retryBackoff":2}`:         {"retryBackoff", "retryMaxDelay"},
+		`{"retryDelay":300000,"retryBackoff":3}`:         {"retryBackoff", "retryMaxDelay"},
 		`{"retryDelay":50,"retryMaxDelay":99}`:           {"retryMaxDelay", "retryBackoff"},
 		`{"maxSize":5,"maxSizeActive":false}`:            {"maxSize", "maxSizeActive"},
 		`{"onExhausted":"halt","deadLetterQueue":false}`: {"deadLetterQueue", "halt"},
 		`{"retryDelay":50,"retryBackoff":2,"retryMaxDelay":99,"maxDeliveries":2,"onExhausted":"halt","maxSize":5}`: {},
 		mustJSON(t, optionDefaults()): {},
 	} {
-		b.Configure(t, q, `{}`) // or omitting the options of the previous case would add warnings
+		b.DeleteQueue(t, q)
 		warnings, _ := b.Configure(t, q, options)["warnings"].([]any)
 		if want[0] == "" {
 			require.Empty(t, warnings, options)

@@ -106,10 +106,9 @@ func TestFetchRequests(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.PushQueued(t, harness.Item{Queue: q, Payload: 1}, harness.Item{Queue: q, Partition: "7", Payload: 2})
-	a := b.Post(t, fetchPath+"/", `{"Entries":[{"queue":"`+q+`","offset":"0","max_bytes":1e30},{"queue":"`+q+`","partition":7,"offset":0,"colour":1}],"max-wait-ms":"99999999"}`)
+	a := b.Post(t, fetchPath+"/", `{"Entries":[{"queue":"`+q+`","offset":"0","max_bytes":1e30},{"queue":"`+q+`","partition":7,"offset":0}],"max-wait-ms":"99999999"}`)
 	got := entriesOf(t, a)
 	require.Equal(t, []any{"Default", []string{"1"}, []string{"2"}}, []any{got[0].Partition, got[0].payloads(), got[1].payloads()})
-	require.Contains(t, a.Header.Get("Queen-Warning"), "colour")
 	require.JSONEq(t, `{"entries":[]}`, string(b.Post(t, fetchPath, fetchBody(60_000)).Body))
 
 	most := strings.Repeat(fetchAt(q, "7", 0)+",", 1023) + fetchAt(q, "7", 0)

@@ -121,7 +121,7 @@ func TestFindingsStayBoundedWithManyQueues(t *testing.T) {
 	b.PushQueued(t, items...)
 	b.Post(t, "/api/v1/stats/refresh", `{}`)
 	for full, last := range map[int]string{10: `"q999" rejects pushes`, 11: "has 1 more finding.", 1000: "has 990 more findings."} {
-		b.DB.Exec(t, `UPDATE queen.queues SET max_size_active = TRUE, max_queue_size = CASE WHEN name >= $1 THEN 1 ELSE 2 END`, items[1000-full].Queue)
+		b.DB.Exec(t, `UPDATE queen.queues SET max_queue_size = CASE WHEN name >= $1 THEN 1 ELSE 2 END`, items[1000-full].Queue)
 		found := freshFindings(t, b.Client, "").Findings
 		require.Len(t, found, min(full, 11))
 		require.Contains(t, found[len(found)-1].Problem, last)

@@ -238,7 +238,7 @@ func TestSubscriptionIsMoved(t *testing.T) {
 	b.AckOK(t, g, b.Pop(t, q, soonPop(g, 10)).Acks("completed")...)
 	b.DB.Exec(t, `INSERT INTO queen.consumer_watermarks (queue_id, consumer_group, last_empty_scan_at) SELECT id, $2, now() FROM queen.queues
 		WHERE name = $1 ON CONFLICT DO NOTHING`, q, g)
-	a := b.Post(t, groupPath(g, "subscription"), `{"subscriptionTimestamp":"2030-01-02T03:04:05+01:00","later":1}`)
+	a := b.Post(t, groupPath(g, "subscription"), `{"subscriptionTimestamp":"2030-01-02T03:04:05+01:00"}`)
 	require.Equal(t, http.StatusOK, a.Status, a)
 	require.Equal(t, object{"success": true, "consumerGroup": g, "newTimestamp": "2030-01-02T02:04:05.000Z", "rowsUpdated": 1.0}, a.Object(t))
 	require.Equal(t, object{"subscriptionMode": "all", "subscriptionTimestamp": "2030-01-02T02:04:05.000Z"},
@@ -272,8 +272,7 @@ func TestSeekResponses(t *testing.T) {
 	b.PushEach(t, q, "p/1", 3)
 	b.PushEach(t, q, "p/2", 3)
 	for body, want := range map[string]object{
-		`{"toEnd":true}`: {"seekToEnd": true, "targetTimestamp": nil},
-		`{"toEnd":true,"timestamp":"1970-01-01T00:00:00Z"}`: {"seekToEnd": true, "targetTimestamp": nil},
+		`{"toEnd":true}`:                                    {"seekToEnd": true, "targetTimestamp": nil},
 		`{"timestamp":"1970-01-01T00:00:00Z"}`:              {"seekToEnd": false, "targetTimestamp": "1970-01-01T00:00:00.000Z"},
 		`{"timestamp":"2026-03-04T05:06:07.891234+02:00"}`:  {"seekToEnd": false, "targetTimestamp": "2026-03-04T03:06:07.891Z"},
 		`{"timestamp":"2026-03-04T05:06:07","toEnd":false}`: {"seekToEnd": false, "targetTimestamp": "2026-03-04T05:06:07.000Z"},

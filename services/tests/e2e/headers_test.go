@@ -181,8 +181,8 @@ func TestDeadLettersKeepHeaders(t *testing.T) {
 			requireHeaderSets(t, len(headerSets), listedMessages(t, b, "/api/v1/dlq?queue="+q))
 
 			dead := b.DLQ(t, q, "") // h3 comes first
-			postOK(t, b, "/api/v1/dlq/"+dead[0].ID+"/replay", `{}`)
-			postOK(t, b, "/api/v1/messages/"+dead[0].PartitionID+"/h0/retry", `{}`)
+			postOK(t, b, "/api/v1/dlq/"+dead[0].ID+"/replay", `{"onlyGroup":false}`)
+			postOK(t, b, "/api/v1/messages/"+dead[0].PartitionID+"/h0/retry", `{"onlyGroup":false}`)
 			require.Equal(t, [2]int{2, 0}, redriven(t, b, q, ""))
 			requireHeaderSets(t, 2*len(headerSets), partitionMessages(t, b, q))
 		})

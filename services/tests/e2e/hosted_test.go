@@ -53,7 +53,7 @@ func TestWithheldStatisticsCostOnlyTheirMetrics(t *testing.T) {
 
 func TestCommitsThatBypassTheStandbysAreReported(t *testing.T) {
 	t.Parallel()
-	b := harness.StartSetup(t, harness.Setup{Server: true, Brokers: 1})
+	b := harness.StartSetup(t, harness.Setup{Server: true, Brokers: 1, Env: []string{"QUEEN_KEEP_SYNCHRONOUS_COMMIT=true"}})
 	const gauge = `queen_db_durability_off{setting="synchronous_commit"}`
 	operator := func() *harness.Client { return b.WithToken(harness.DefaultTenant) }
 	reported := func() bool { return len(freshFindings(t, operator(), "").kinds("metrics")) > 0 }

@@ -114,8 +114,13 @@ func TestUnknownNamesOnKeysAndTimersAreReported(t *testing.T) {
 		{"GET", "timers/NAME/t?colour=1", ``, "colour"},
 	} {
 		a := call(c[0], c[1], c[2])
-		require.Equal(t, http.StatusOK, a.Status, "%v: %s", c, a)
-		require.Contains(t, a.Header.Get("Queen-Warning"), `"`+c[3]+`"`, c)
+		if c[0] == "GET" {
+			require.Equal(t, http.StatusOK, a.Status, "%v: %s", c, a)
+			require.Contains(t, a.Header.Get("Queen-Warning"), `"`+c[3]+`"`, c)
+		} else {
+			require.Equal(t, http.StatusBadRequest, a.Status, "%v: %s", c, a)
+			require.Contains(t, string(a.Body), c[3], c)
+		}
 	}
 }
 

@@ -433,13 +433,6 @@ func TestKVClientLostRequired(t *testing.T) {
 	})
 }
 
-func TestKVClientUnknownMembersAreIgnored(t *testing.T) {
-	eachSurface(t, func(t *testing.T, k *keyspace) {
-		requireApplied(t, k.do(t, put("k", 1.0, "shard", 3, "createdAt", "now")), "k", 1.0)
-		require.Equal(t, true, k.batch(t, plus(fetch("k"), "consistency", "strong"))[0]["found"])
-	})
-}
-
 func TestKVClientPathBodies(t *testing.T) {
 	t.Parallel()
 	b, ns := harness.Shared(t), namespace()

@@ -166,10 +166,10 @@ func badPops() []odd {
 	out = append(out,
 		odd{method: "GET", path: popLabel, status: 400, want: noLabels},
 		odd{method: "GET", path: popLabel + "?namespace=&task=", status: 400, want: noLabels},
-		odd{method: "GET", path: popLabel + "?ns=x", status: 400, want: noLabels},
-		get(popPartition+"?subscriptionMode=%F0%9F%90%9D&consumerGroup=g", 204),
+		odd{method: "GET", path: popLabel + "?batch=1", status: 400, want: noLabels},
+		get(popPartition+"?subscriptionMode=%F0%9F%90%9D&consumerGroup=g", 400),
 		get(popPartition+"?batch=-1&partitions=-1&leaseSeconds=-1", 204),
-		get(popPartition+"?unknown=1&batch=1&autopilot=true&maxPartitions=abc", 204),
+		get(popPartition+"?batch=1&autopilot=true", 204),
 		get(popPartition+"?wait=true&timeout=0", 204),
 	)
 	return out
@@ -199,7 +199,7 @@ func badAcks() []odd {
 	}
 	// Well-formed acks that cannot succeed get a 200 with a result for each item.
 	for _, members := range []string{
-		ghost, ghost + `,"status":"nonsense"`,
+		ghost,
 		ghost + `,"leaseId":"nonsense"`, `"transactionId":"t","partitionId":"not-a-uuid"`, `"transactionId":"t","partitionId":"; DROP TABLE"`,
 		`"transactionId":"t","partitionId":"` + strings.Repeat("a", 1024) + `"`, `"transactionId":"t","partitionId":"{019a0000-0000-7000-8000-000000000000}"`,
 	} {
@@ -234,7 +234,6 @@ func badTransactions() []odd {
 	for _, members := range []string{
 		`"type":"ack","transactionId":"t","partitionId":"not-a-uuid"`,
 		`"type":"ack","transactionId":"t","partitionId":"019a0000-0000-7000-8000-000000000000"`,
-		`"type":"ack","transactionId":"t","partitionId":"019a0000-0000-7000-8000-000000000000","status":"nonsense"`,
 	} {
 		out = append(out, odd{method: "POST", path: txPath, body: op(members), status: 200})
 	}

@@ -276,7 +276,7 @@ func TestMessageDetail(t *testing.T) {
 	t.Parallel()
 	b, plain := shared(t)
 	q := "one.two." + plain
-	b.Configure(t, q, `{"leaseTime":77,"retryLimit":4,"priority":2,"ttl":60,"retryDelay":5}`)
+	b.Configure(t, q, `{"leaseTime":77,"retryLimit":4,"priority":2,"retryDelay":5}`)
 	b.Push(t, harness.Item{Queue: q, Partition: "p", TransactionID: "same", Payload: "old"})
 	b.DB.Exec(t, `UPDATE queen.queues SET dedup_window_seconds = 0 WHERE name = $1`, q)
 	r := b.Push(t, harness.Item{Queue: q, Partition: "p", TransactionID: "other", Payload: map[string]any{"a": 1}})[0]
@@ -297,8 +297,8 @@ func TestMessageDetail(t *testing.T) {
 		"isEncrypted": false, "status": "processing", "errorMessage": nil, "retryCount": 0.0, "leaseExpiresAt": nil,
 		"consumerGroups": []any{map[string]any{"name": "g", "group": "g", "consumed": false}},
 		"mode":           map[string]any{"hasQueueMode": false, "busGroupsCount": 1.0, "type": "bus"},
-		"queueConfig": map[string]any{"leaseTime": 77.0, "retryLimit": 4.0, "priority": 2.0, "ttl": 60.0, "retryDelay": 5.0,
-			"retryDelayActive": true, "retryBackoff": 1.0, "retryMaxDelay": 300000.0, "maxDeliveries": 0.0, "onExhausted": "dlq"},
+		"queueConfig": map[string]any{"leaseTime": 77.0, "retryLimit": 4.0, "priority": 2.0, "ttl": 3600.0, "retryDelay": 5.0,
+			"retryBackoff": 1.0, "retryMaxDelay": 300000.0, "maxDeliveries": 0.0, "onExhausted": "dlq"},
 	}, m)
 
 	for _, path := range []string{messagePath(pid, "never"), messagePath(zeroUUID, "other"), messagePath("nonsense", "other")} {

@@ -12,6 +12,7 @@ type item struct {
 
 	success, noop  bool
 	dlq, unapplied bool
+	late           bool   // it became a dead letter after the cursor had passed it
 	err            string // the start of the text
 }
 
@@ -23,7 +24,13 @@ type ackOutcome struct {
 }
 
 // ack applies the items of one partition, lease and group.
-func (m *model) ack(r reader, lease string, items []item) (out ackOutcome) {
+func (m *model) ack(r reader, lease string, items []item) ackOutcome {
+	out := m.decide(r, lease, items)
+	m.keepFailed(r, lease, items, out.released)
+	return out
+}
+
+func (m *model) decide(r reader, lease string, items []item) (out ackOutcome) {
 	c := m.cursors[r]
 	switch {
 	case c == nil:
@@ -36,14 +43,22 @@ func (m *model) ack(r reader, lease string, items []item) (out ackOutcome) {
 		m.seen["ack rejected by a halt"]++
 		reject(items, "partition halted")
 		return out
+	case c.batchEnd < 0 && slices.ContainsFunc(items, func(it item) bool { return m.offset(r, it.id) > max(c.committed, c.deliveredEnd) }):
+		m.seen["ack of what was never delivered"]++
+		reject(items, "no leased batch")
+		return out
+	}
+	if worker, first := c.worker, max(c.committed+1, c.attemptOffset); c.batchEnd >= 0 && !c.conflated {
+		defer func() { m.passImplicitly(r, c, worker, first, c.committed, items) }()
 	}
 	head, stop := m.firstSignal(r, c, items)
 	before := c.committed
 	for i := range items {
 		switch it := &items[i]; {
 		case !it.success || it.noop:
-		case it.status == "completed" && (stop < 0 || m.offset(r, it.id) < stop):
+		case it.status == "completed" && (stop < 0 || m.offset(r, it.id) < stop) && !m.passesFailure(r, lease, it, items):
 			c.committed = max(c.committed, m.offset(r, it.id))
+			c.settled(m.offset(r, it.id))
 		default:
 			it.unapplied = it != head || c.batchEnd < 0
 		}
@@ -108,24 +123,27 @@ func (m *model) attempt(r reader, at int) int {
 }
 
 // firstSignal resolves the items. It returns the lowest one that is not completed, and the offset
-// that the cursor must stay below, or -1. A message whose retry is delayed also stops the cursor,
-// unless an item completes it.
+// that the cursor must stay below, or -1. Without a leased batch, so does the first message
+// that no item completes.
 func (m *model) firstSignal(r reader, c *cursor, items []item) (head *item, stop int) {
-	stop, awaited := -1, c.awaited
+	stop = -1
+	completed := map[int]bool{}
 	for i := range items {
 		it := &items[i]
 		switch at := m.resolve(r, c, it); {
 		case at < 0:
 		case it.status == "completed":
-			if at == awaited {
-				awaited = -1
-			}
+			completed[at] = true
 		case head == nil || at < stop || at == stop && rank(it.status) > rank(head.status):
 			head, stop = it, at
 		}
 	}
-	if awaited > c.committed && (stop < 0 || awaited < stop) {
-		stop = awaited
+	next := max(c.committed+1, c.attemptOffset)
+	for completed[next] {
+		next++
+	}
+	if c.batchEnd < 0 && (stop < 0 || next < stop) {
+		stop = next
 	}
 	return head, stop
 }
@@ -185,8 +203,6 @@ func (m *model) fail(r reader, c *cursor, head *item) ackOutcome {
 		m.seen["retry delay"]++
 		c.awaited = at
 		out.least, out.most = m.retryDelay(spent)
-	case m.halts: // no late ack may pass a message that could halt
-		c.awaited = at
 	}
 	if head.status == "failed" && spent < m.retryLimit {
 		m.spent[r][at]++

@@ -19,19 +19,19 @@ func (m *model) open(r reader) []int {
 
 func (m *model) pending(r reader) int { return len(m.open(r)) }
 
-// slowest returns the reader that decides what is pending in a partition. Named groups take precedence
-// over queue mode, which stands at the start if it has no position either.
+// slowest returns the reader that decides what is pending in a partition. Without any, that is
+// the queue mode, which then stands at the start.
 func (m *model) slowest(partition string, position func(reader) int) reader {
-	var named []reader
+	var readers []reader
 	for _, group := range m.groups {
-		if r := (reader{partition, group}); group != harness.QueueMode && m.reads(r) {
-			named = append(named, r)
+		if r := (reader{partition, group}); m.reads(r) {
+			readers = append(readers, r)
 		}
 	}
-	if len(named) == 0 {
+	if len(readers) == 0 {
 		return reader{partition, harness.QueueMode}
 	}
-	return slices.MinFunc(named, func(a, b reader) int { return position(a) - position(b) })
+	return slices.MinFunc(readers, func(a, b reader) int { return position(a) - position(b) })
 }
 
 // backlog is what some readers have yet to complete.

@@ -79,6 +79,7 @@ func (m *model) countExpiry(r reader) {
 // pass moves the cursor to a message that is not completed. With conflated, the messages before
 // it count as consumed too.
 func (c *cursor) pass(at int, conflated bool) {
+	c.settled(at)
 	if c.consumed++; conflated {
 		c.consumed += at - 1 - c.committed
 	}
@@ -88,6 +89,9 @@ func (c *cursor) pass(at int, conflated bool) {
 func (m *model) deadLetter(r reader, at int, cause string, conflated bool) {
 	m.seen["dead letter by "+cause]++
 	m.dead = append(m.dead, strings.Join([]string{r.group, r.partition, m.partitions[r.partition][at], cause}, " "))
+	if c := m.cursors[r]; cause == causeSkip && !m.conflates[r.group] {
+		m.passImplicitly(r, c, "", max(c.committed+1, c.attemptOffset), at, nil)
+	}
 	m.cursors[r].pass(at, conflated)
 	m.cursors[r].reset()
 }
@@ -137,7 +141,9 @@ func (m *model) seek(r reader, next int) {
 		m.seen["hold ended by a seek or purge"]++
 	}
 	maps.DeleteFunc(m.completed, func(at position, _ bool) bool { return at.reader == r && at.offset >= next })
-	c.committed = next - 1
+	c.committed, c.deliveredEnd, c.implicit = next-1, -1, nil
+	clear(c.open)
+	clear(c.owed)
 	c.restart()
 }
 

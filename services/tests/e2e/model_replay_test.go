@@ -1,10 +1,6 @@
 package e2e_test
 
-import (
-	"slices"
-
-	"github.com/queenmq/queen/services/tests/internal/harness"
-)
+import "slices"
 
 // everyGroup is the group of a reader that stands for the whole queue.
 const everyGroup = ""
@@ -30,13 +26,13 @@ func (m *model) original(id string) string {
 }
 
 // passes reports whether a reader steps over an offset, because it is a replay for another group. The whole
-// queue steps over a replay that its group has completed, or that is for the queue mode beside named groups.
+// queue steps over a replay that its group has completed.
 func (m *model) passes(r reader, at int) bool {
 	switch only := m.replays[m.partitions[r.partition][at]].onlyGroup; {
 	case only == "":
 		return false
 	case r.group == everyGroup:
-		return m.peek(reader{r.partition, only}).committed >= at || only == harness.QueueMode && m.slowest(r.partition, m.next).group != only
+		return m.peek(reader{r.partition, only}).committed >= at
 	default:
 		return only != r.group
 	}

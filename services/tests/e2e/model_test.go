@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -74,6 +75,12 @@ type cursor struct {
 	suspectEnd       int         // the end of the last batch that expired, or -1
 	inRow            int         // leases that expired without progress and were taken over
 	expiries         map[int]int // leases that expired on a message that was alone, by offset
+
+	deliveredEnd int    // the last offset that was leased since a seek, or -1
+	ended        string // the last lease that has ended
+	implicit     []implicitRange
+	open         map[int]string // the last lease of each message that has had no ack of its own
+	owed         map[int]bool   // the messages that were reported as failed since their last delivery
 }
 
 func newModel(seen map[string]int) *model {
@@ -127,7 +134,7 @@ func (m *model) peek(r reader) *cursor {
 	if c := m.cursors[r]; c != nil {
 		return c
 	}
-	c := &cursor{}
+	c := &cursor{deliveredEnd: -1, open: map[int]string{}, owed: map[int]bool{}}
 	c.committed = m.start[r.partition] - 1
 	c.restart()
 	return c
@@ -177,6 +184,11 @@ func (m *model) deliver(r reader, n int, worker string, auto, alone bool) (first
 	}
 	c.awaited, c.hasGaps = -1, c.hasGaps || first > c.committed+1
 	m.spend(r, n)
+	for at := first; at < first+n; at++ {
+		if c.settled(at); !auto {
+			c.open[at], c.deliveredEnd = worker, max(c.deliveredEnd, at)
+		}
+	}
 	if auto {
 		m.complete(r, first, first+n-1)
 		c.committed = first + n - 1
@@ -197,7 +209,10 @@ func (m *model) deliver(r reader, n int, worker string, auto, alone bool) (first
 }
 
 // release ends the lease.
-func (c *cursor) release() { c.batchEnd, c.worker, c.live, c.conflated = -1, "", false, false }
+func (c *cursor) release() {
+	c.ended = cmp.Or(c.worker, c.ended)
+	c.batchEnd, c.worker, c.live, c.conflated = -1, "", false, false
+}
 
 // reset ends the lease and gives the next message fresh budgets.
 func (c *cursor) reset() {

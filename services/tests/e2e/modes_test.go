@@ -227,27 +227,31 @@ func TestModesWithoutTheDatabase(t *testing.T) {
 	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: []string{shortStatements}})
 	b := s.Broker
 	require.JSONEq(t, `{"pending":0,"failed":0,"dbHealthy":true,"worker":0}`, string(b.Get(t, buffersPath).Body))
+	require.Equal(t, http.StatusOK, b.Post(t, maintenancePath, `{"enabled":true}`).Status)
 	s.Proxy.Cut()
 	require.JSONEq(t, `{"pending":0,"failed":0,"dbHealthy":false,"worker":0}`, string(b.Get(t, buffersPath).Body))
 	a := b.Get(t, "/health")
 	require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
 	require.Equal(t, http.StatusOK, b.Get(t, "/status").Status)
 
-	for _, path := range []string{maintenancePath, popMaintenancePath} {
-		a := b.Post(t, path, `{"enabled":true}`)
+	for path, change := range map[string]string{
+		maintenancePath: `{"enabled":false}`, popMaintenancePath: `{"enabled":true}`,
+		"/api/v1/system/kv-timers": `{"kv":false}`, "/api/v1/system/ephemeral": `{"enabled":false}`,
+	} {
+		a := b.Post(t, path, change)
 		require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
 		require.NotEmpty(t, a.Header.Get("Retry-After"))
-		require.Equal(t, "mode_not_stored", a.Object(t)["error"])
+		require.Equal(t, "switch_not_stored", a.Object(t)["code"])
 	}
-	require.JSONEq(t, `{"maintenanceMode":true,"popMaintenanceMode":true,"bufferedMessages":0,"bufferHealthy":false,`+
+	require.Equal(t, true, b.Get(t, "/api/v1/system/kv-timers").Object(t)["kvEnabled"])
+	require.Equal(t, true, b.Get(t, "/api/v1/system/ephemeral").Object(t)["ephemeralEnabled"])
+	require.JSONEq(t, `{"maintenanceMode":true,"popMaintenanceMode":false,"bufferedMessages":0,"bufferHealthy":false,`+
 		`"bufferStats":{"pendingCount":0,"failedCount":0,"dbHealthy":false,`+noFiles+`}}`, string(b.Get(t, maintenancePath).Body))
-	require.Equal(t, http.StatusNoContent, b.Get(t, harness.PopPath("q", "")).Status)
 
 	s.Proxy.Heal()
 	harness.Eventually(t, 30*time.Second, "healthy again", func() bool { return b.Get(t, "/health").Status == http.StatusOK })
-	requireModes(t, b, true, true) // the database holds no newer setting
+	requireModes(t, b, true, false)
 	pushesFree(t, b)
-	popsFree(t, b)
 }
 
 func TestHealthAndStatus(t *testing.T) {

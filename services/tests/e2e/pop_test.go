@@ -46,7 +46,7 @@ func TestPopResponseHasTheDocumentedShape(t *testing.T) {
 
 func TestPopWithoutAGroupIsQueueMode(t *testing.T) {
 	t.Parallel()
-	for _, query := range []string{"", "consumerGroup=", "consumerGroup=__QUEUE_MODE__"} {
+	for _, query := range []string{"", "consumerGroup=__QUEUE_MODE__"} {
 		t.Run(query, func(t *testing.T) {
 			t.Parallel()
 			b, q := shared(t)
@@ -66,21 +66,20 @@ func TestBatchIsTheWholeBudget(t *testing.T) {
 		want             int
 		claimed          int // 0: not checked
 	}{
-		"default is 200":                   {1, 250, "", 200, 1},
-		"absent when zero":                 {1, 250, "batch=0", 200, 1},
-		"absent when negative":             {1, 250, "batch=-5", 200, 1},
-		"one":                              {1, 5, "batch=1", 1, 1},
-		"more than there is":               {1, 5, "batch=1000000", 5, 1},
-		"shared by the partitions, 10":     {5, 100, "batch=10&partitions=5", 10, 0},
-		"shared by the partitions, 20":     {5, 100, "batch=20&partitions=5", 20, 0},
-		"spills into a second partition":   {2, 100, "batch=150&partitions=2", 150, 2},
-		"one partition by default":         {4, 5, "batch=100", 5, 1},
-		"three partitions":                 {3, 2, "batch=100&partitions=3", 6, 3},
-		"at most as many as asked":         {4, 2, "batch=100&partitions=3", 6, 3},
-		"no cap when zero":                 {7, 1, "batch=100&partitions=0", 7, 7},
-		"no cap when negative":             {7, 1, "batch=100&partitions=-1", 7, 7},
-		"autopilot keeps what was asked":   {3, 3, "consumerGroup=g&autopilot=true&batch=100&partitions=2", 6, 2},
-		"unknown parameters do not matter": {1, 5, "batch=3&maxPartitions=7&future=x&count=9", 3, 1},
+		"default is 200":                 {1, 250, "", 200, 1},
+		"absent when zero":               {1, 250, "batch=0", 200, 1},
+		"absent when negative":           {1, 250, "batch=-5", 200, 1},
+		"one":                            {1, 5, "batch=1", 1, 1},
+		"more than there is":             {1, 5, "batch=1000000", 5, 1},
+		"shared by the partitions, 10":   {5, 100, "batch=10&partitions=5", 10, 0},
+		"shared by the partitions, 20":   {5, 100, "batch=20&partitions=5", 20, 0},
+		"spills into a second partition": {2, 100, "batch=150&partitions=2", 150, 2},
+		"one partition by default":       {4, 5, "batch=100", 5, 1},
+		"three partitions":               {3, 2, "batch=100&partitions=3", 6, 3},
+		"at most as many as asked":       {4, 2, "batch=100&partitions=3", 6, 3},
+		"no cap when zero":               {7, 1, "batch=100&partitions=0", 7, 7},
+		"no cap when negative":           {7, 1, "batch=100&partitions=-1", 7, 7},
+		"autopilot keeps what was asked": {3, 3, "consumerGroup=g&autopilot=true&batch=100&partitions=2", 6, 2},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

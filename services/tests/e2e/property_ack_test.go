@@ -40,12 +40,33 @@ func (s *machine) ack() {
 	if s.chance("leaseless", 5) || s.m.held(l.reader) && s.chance("late", 2) {
 		named = ""
 	}
-	if named == "" && s.m.cursors[l.reader].batchEnd < 0 {
-		for i := range items { // the result of a nack without any lease is unspecified
-			items[i].status, items[i].delay = "completed", nil
-		}
-	}
 	s.settle(l, named, items)
+}
+
+// ackEach is a consumer that handles the messages of a batch in parallel, and acknowledges each when it is done.
+func (s *machine) ackEach() {
+	l, ok := s.popLease(s.withMessages())
+	if !ok {
+		return
+	}
+	for _, id := range rapid.Permutation(l.ids).Draw(s.rt.T, "order") {
+		status := s.pick("status", "completed", "completed", "failed", "failed", "retry", "dlq")
+		s.settle(l, s.pick("leaseId", l.id, ""), []item{{id: id, status: status, delay: s.delay(status)}})
+	}
+}
+
+// ackWithoutGroup is a consumer that names neither its group nor its lease, so that its ack is one of the default group.
+func (s *machine) ackWithoutGroup() {
+	l, ok := s.someLease()
+	if !ok {
+		return
+	}
+	s.adoptNewCursors()
+	l.group = harness.QueueMode
+	// A scan may create the cursor of a group that pops at any time.
+	if s.m.peek(l.reader).stored || !slices.Contains(s.m.groups, l.group) {
+		s.settle(l, "", []item{{id: rapid.SampledFrom(l.ids).Draw(s.rt.T, "id"), status: "completed"}})
+	}
 }
 
 // delay sometimes chooses a delayMs, for a status that may have one.
@@ -78,18 +99,6 @@ func (s *machine) keepFailing() {
 			s.pushTo(r.partition)
 		}
 	}
-}
-
-// ackLate is a consumer that gives back the first message of a batch, and then completes the last one
-// without a lease id. Single steps rarely do both before the next pop.
-func (s *machine) ackLate() {
-	l, ok := s.popLease(s.withMessages())
-	if !ok {
-		return
-	}
-	status := s.pick("status", "failed", "retry")
-	s.settle(l, l.id, []item{{id: l.ids[0], status: status, delay: s.delay(status)}})
-	s.settle(l, "", []item{{id: l.ids[len(l.ids)-1], status: "completed"}})
 }
 
 // finish completes a whole batch, as consumers mostly do.
@@ -132,7 +141,12 @@ func (s *machine) settle(l lease, named string, items []item) {
 		harness.AckResult
 		Skipped int `json:"conflated"`
 	}
-	s.post("/api/v1/ack/batch", members{"consumerGroup": l.group, "acknowledgments": acks}, http.StatusOK, &results)
+	body := members{"consumerGroup": l.group, "acknowledgments": acks}
+	if l.group == harness.QueueMode {
+		delete(body, "consumerGroup")
+	}
+	s.post("/api/v1/ack/batch", body, http.StatusOK, &results)
+	s.m.report(l, items)
 	out := s.m.ack(l.reader, named, items)
 	conflated := 0
 	for i, it := range items {
@@ -140,7 +154,9 @@ func (s *machine) settle(l lease, named string, items []item) {
 		require.Equal(s.rt, it.success, r.Success, "item %d %+v: %s", i, it, r.ErrorText())
 		require.True(s.rt, strings.HasPrefix(r.ErrorText(), it.err) && (r.Error == nil) == it.success, "item %d %+v: %s", i, it, r.ErrorText())
 		require.Equal(s.rt, it.noop, r.Noop, "item %d %+v", i, it)
-		if it.success && !it.noop {
+		if it.late {
+			require.True(s.rt, r.DLQ, "item %d %+v", i, it)
+		} else if it.success && !it.noop {
 			require.Equal(s.rt, []bool{out.released, it.dlq, it.unapplied}, []bool{r.LeaseReleased, r.DLQ, r.Applied != nil}, "item %d %+v", i, it)
 		}
 		if it.status == "completed" && !it.unapplied {
@@ -187,11 +203,15 @@ func (s *machine) transact() {
 	switch {
 	case slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(s.m.partitions[partition], id) }):
 		require.Equal(s.rt, "duplicate", response.Reason, "%s", response.Response)
-	case c.worker != l.id || !c.live:
+	case c.worker != l.id || !c.live || s.m.offset(l.reader, acked) <= c.committed:
 		require.Equal(s.rt, "ack_rejected", response.Reason, "%s", response.Response)
-	case s.m.offset(l.reader, acked) <= c.committed:
-		require.Equal(s.rt, "ack_rejected", response.Reason, "%s", response.Response)
-		require.Contains(s.rt, response.Error, "already committed")
+		failed := []item{{id: acked, status: "failed"}} // its output is not stored
+		s.m.report(l, failed)
+		if s.m.keepFailed(l.reader, l.id, failed, false); failed[0].late {
+			require.Contains(s.rt, response.Error, "dead letter")
+		} else if c.worker == l.id && c.live {
+			require.Contains(s.rt, response.Error, "already committed")
+		}
 	default:
 		require.True(s.rt, response.Success, "%s", response.Response)
 		s.m.push(partition, ids)

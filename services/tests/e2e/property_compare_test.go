@@ -72,6 +72,7 @@ func (s *machine) compare() {
 			c.consumed = row.consumed
 		}
 		require.Equal(s.rt, c.String(), row.String(), "cursor of %s on %s", r.group, r.partition)
+		require.Empty(s.rt, s.m.lost(r), "failed messages that %s has lost on %s", r.group, r.partition)
 	}
 	s.compareDead()
 	s.compareWaits()

@@ -27,6 +27,9 @@ type modelPop struct {
 func (s *machine) newPop(group string, mayAutoAck bool) modelPop {
 	p := modelPop{group: group}
 	intent := s.pick("intent", "", "", "", "subscriptionMode=all", "subscriptionMode=new", "subscriptionFrom=now", "subscriptionFrom=2001-01-01T00:00:00Z")
+	if group == harness.QueueMode {
+		intent = ""
+	}
 	p.tail = strings.HasSuffix(intent, "new") || strings.HasSuffix(intent, "now")
 	p.query = "&leaseSeconds=3600&" + intent
 	if group != harness.QueueMode {

@@ -60,6 +60,7 @@ func (s *machine) pushDelayed() {
 	partition := s.partition()
 	var items []harness.Item
 	var want []string
+	var hoursOf []int
 	for _, id := range s.ids(partition, s.number("count", 1, 4)) {
 		hours, status := s.number("hours", 0, 2), "queued"
 		item := harness.Item{Queue: s.queue, Partition: partition, TransactionID: id, Payload: id}
@@ -68,12 +69,20 @@ func (s *machine) pushDelayed() {
 		} else {
 			item.DelayMs = delay.Milliseconds()
 		}
-		if hours > 0 {
-			s.m.delayed = append(s.m.delayed, delayedPush{partition, id, hours})
-		} else if !s.m.push(partition, []string{id})[0] {
+		if hours == 0 && !s.m.push(partition, []string{id})[0] {
 			status = "duplicate"
 		}
-		items, want = append(items, item), append(want, status)
+		items, want, hoursOf = append(items, item), append(want, status), append(hoursOf, hours)
+	}
+	for i, hours := range hoursOf { // the delayed items come last
+		id := items[i].TransactionID
+		switch waits := func(d delayedPush) bool { return d == delayedPush{partition, id, d.hours} }; {
+		case hours == 0:
+		case slices.Contains(s.m.partitions[partition], id) || slices.ContainsFunc(s.m.delayed, waits):
+			want[i] = "duplicate"
+		default:
+			s.m.delayed = append(s.m.delayed, delayedPush{partition, id, hours})
+		}
 	}
 	results, err := s.b.TryPush(s.ctx, items...)
 	require.NoError(s.rt, err)

@@ -125,7 +125,7 @@ type machine struct {
 func (s *machine) actions(kills bool) map[string]func(*rapid.T) {
 	steps := map[string]func(){
 		"": s.compare, "push": s.push, "push more": s.push, "pop": s.pop, "pop more": s.pop,
-		"ack": s.ack, "ack more": s.ack, "ack late": s.ackLate, "finish": s.finish, "transact": s.transact,
+		"ack": s.ack, "ack more": s.ack, "ack each": s.ackEach, "ack without group": s.ackWithoutGroup, "finish": s.finish, "transact": s.transact,
 		"keep failing": s.keepFailing, "keep crashing": s.keepCrashing, "expire": s.expire, "elapse": s.elapse,
 		"configure": s.configure, "pause": s.pause, "resume": s.resume, "resume more": s.resume, "skip": s.skip, "stuck": s.stuck,
 		"consume": s.consume, "seek": s.seek, "purge": s.purge, "backlog": s.compareBacklog,

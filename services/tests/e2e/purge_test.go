@@ -96,6 +96,20 @@ func TestPurgeErasesOneEntity(t *testing.T) {
 	require.Equal(t, new(int64(0)), b.DLQ(t, q, "")[0].Offset)
 }
 
+func TestPurgeErasesTheTracesOfRemovedPartitions(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	for _, partition := range []string{"ann", "bob"} {
+		id := b.PushEach(t, q, partition, 1)[0]
+		pid := b.DB.PartitionID(t, q, partition)
+		require.Equal(t, http.StatusCreated, b.Post(t, "/api/v1/traces", fmt.Sprintf(`{"partitionId":%q,"transactionId":%q,"data":1}`, pid, id)).Status)
+		b.DB.Exec(t, `DELETE FROM queen.log_partitions WHERE id = $1`, pid) // as the cleanup of idle partitions does
+	}
+	require.Equal(t, [3]int{0, 0, 1}, purged(t, b, q, `{"partition":"ann","traces":true}`))
+	require.Equal(t, [3]int{0, 0, 1}, purged(t, b, q, `{"traces":true}`))
+	require.Equal(t, [3]int{}, purged(t, b, q, `{"traces":true}`))
+}
+
 // fillInSQL creates partitions p1 to pN, each with a cursor of the group g and with the given number of
 // one-message segments and dead letters. The segments cannot be decoded.
 func fillInSQL(t *testing.T, b *harness.Broker, queue string, partitions, segments, deadLetters int) {

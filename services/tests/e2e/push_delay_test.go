@@ -52,8 +52,8 @@ func TestADelayedItemTakesItsPlaceWhenItIsDue(t *testing.T) {
 		harness.Item{Queue: "q", Payload: "next", DelayMs: 700},
 		harness.Item{Queue: "q", Payload: "overdue", DeliverAt: began.Add(-time.Hour)},
 		harness.Item{Queue: "q", Payload: "now"})
-	for _, result := range results {
-		require.Equal(t, "queued", result.Status, result)
+	for i, result := range results {
+		require.Equal(t, map[bool]string{false: "queued", true: "duplicate"}[i == 2], result.Status, result)
 	}
 	got := awaitMessages(t, b.Client, "q", 4)
 	require.GreaterOrEqual(t, time.Since(began), 700*time.Millisecond)
@@ -70,6 +70,26 @@ func TestADelayedItemTakesItsPlaceWhenItIsDue(t *testing.T) {
 	b.DeleteQueue(t, "new")
 	require.Zero(t, delayedCount(t, b, "new"))
 	require.True(t, b.DB.HasQueue(t, "other"))
+}
+
+func TestADelayedItemWithAKnownIDIsADuplicate(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	item := func(partition, id string, delayMs int64) harness.Item {
+		return harness.Item{Queue: q, Partition: partition, TransactionID: id, Payload: 1, DelayMs: delayMs}
+	}
+	first := b.Push(t, item("ann", "stored", 0), item("ann", "waiting", anHourMs))
+	again := b.Push(t, item("bob", "stored", anHourMs), item("ann", "waiting", 9*anHourMs), item("ann", "new", anHourMs), item("ann", "stored", anHourMs), item("bob", "waiting", anHourMs))
+	var statuses []string
+	for _, result := range again {
+		statuses = append(statuses, result.Status)
+	}
+	require.Equal(t, []string{"queued", "duplicate", "queued", "duplicate", "queued"}, statuses)
+	require.Equal(t, []string{first[1].MessageID, first[0].MessageID}, []string{again[1].MessageID, again[3].MessageID})
+	require.Equal(t, 4, delayedCount(t, b, q))
+
+	b.Configure(t, q, `{"dedupWindowSeconds":0}`)
+	b.PushQueued(t, item("ann", "stored", anHourMs), item("ann", "waiting", anHourMs), item("ann", "waiting", anHourMs))
 }
 
 func TestEveryWayToAskForADelayIsHonouredOrRejected(t *testing.T) {

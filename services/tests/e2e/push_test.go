@@ -116,18 +116,17 @@ func TestPayloadBytesComeBackUnchanged(t *testing.T) {
 	}
 }
 
-func TestPushIgnoresWhatItDoesNotRead(t *testing.T) {
+func TestPushCannotNameItsProducer(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	a := b.Post(t, "/api/v1/push", fmt.Sprintf(`{"future":{"x":[1]},"items":[{
-		"queue":%q,"payload":1,"traceId":"not a uuid","producerSub":"forged","messageId":7,"data":"ignored"},{
-		"queue":%q,"payload":2,"traceId":"2f1b2c3d-0000-4000-8000-000000000001"},{
-		"queue":%q,"payload":3,"traceId":null}]}`, q, q, q))
+	a := b.Post(t, "/api/v1/push", fmt.Sprintf(`{"items":[{
+		"queue":%q,"payload":1,"producerSub":"forged"},{
+		"queue":%q,"payload":2,"traceId":null}]}`, q, q))
 	require.Equal(t, http.StatusCreated, a.Status, a)
 	p := b.Pop(t, q, "")
-	require.Equal(t, []string{"1", "2", "3"}, p.Payloads())
+	require.Equal(t, []string{"1", "2"}, p.Payloads())
 	for _, m := range p.Messages {
-		require.Nil(t, m.TraceID, "this route stores no trace id")
+		require.Nil(t, m.TraceID)
 		require.Nil(t, m.ProducerSub, "there is no producer without authentication")
 	}
 }

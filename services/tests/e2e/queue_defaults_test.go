@@ -14,7 +14,7 @@ import (
 
 const (
 	defaultsPath = "/api/v1/queue-defaults"
-	safeDefaults = `{"retryDelay":2000,"retryBackoff":2,"maxDeliveries":5,"retentionEnabled":true,"completedRetentionSeconds":604800}`
+	safeDefaults = `{"maxDeliveries":5,"retentionEnabled":true,"completedRetentionSeconds":604800}`
 )
 
 func putDefaults(t *testing.T, c *harness.Client, options string) map[string]any {
@@ -35,8 +35,9 @@ func requireOptions(t *testing.T, c *harness.Client, queue string, want object) 
 
 func TestEveryWayToCreateAQueueAppliesTheDefaults(t *testing.T) {
 	t.Parallel()
-	b := harness.StartOne(t, "QUEEN_WEBHOOK_ALLOW=127.0.0.1")
+	b := harness.StartOne(t, "QUEEN_WEBHOOK_ALLOW=127.0.0.1", harness.BuiltInDefaults)
 	harness.StartSweeper(t, b.DB)
+	b.Configure(t, "before", `{"retryLimit":3,"retryDelay":0}`)
 	b.PushTogether(t, "before", "p", 1)
 	failAll(t, b, "before", "g", 1)
 	require.Equal(t, "none", b.Get(t, defaultsPath).Object(t)["source"])
@@ -53,11 +54,11 @@ func TestEveryWayToCreateAQueueAppliesTheDefaults(t *testing.T) {
 	b.DB.ExecAsApplication(t, `SELECT queen.send('send', '1')`)
 	for _, queue := range []string{"shop.push", "pop", "transaction", "configure", "merge", "redrive", "webhook", "timer", "send"} {
 		harness.Eventually(t, time.Minute, "the queue "+queue+" exists", func() bool { return b.DB.HasQueue(t, queue) })
-		requireOptions(t, b.Client, queue, object{"retryDelay": 2000, "retryDelayActive": true, "maxDeliveries": 5, "completedRetentionSeconds": 604800})
+		requireOptions(t, b.Client, queue, object{"retryDelay": 2000, "retryBackoff": 2, "maxDeliveries": 5, "completedRetentionSeconds": 604800})
 	}
 	requireOptions(t, b.Client, "shop.push", object{"leaseTime": 60, "namespace": "shop"})
 	requireOptions(t, b.Client, "configure", object{"leaseTime": 300})
-	requireOptions(t, b.Client, "before", object{"retryDelayActive": false, "maxDeliveries": 0})
+	requireOptions(t, b.Client, "before", object{"retryDelay": 0, "maxDeliveries": 0})
 
 	report := freshFindings(t, b.Client, "")
 	require.Empty(t, report.kinds("retries"), "released programs take each of these for a fault")
@@ -65,28 +66,19 @@ func TestEveryWayToCreateAQueueAppliesTheDefaults(t *testing.T) {
 	require.Equal(t, []string{"no-retry-delay", "before"}, []string{report.Suggestions[0].Kind, report.Suggestions[0].Queue})
 	require.Equal(t, http.StatusOK, b.Delete(t, defaultsPath).Status)
 	b.PushTogether(t, "after", "p", 1)
-	requireOptions(t, b.Client, "after", object{"retryDelayActive": false, "retentionEnabled": false})
+	requireOptions(t, b.Client, "after", object{"retryLimit": 10, "retentionEnabled": false})
 	requireOptions(t, b.Client, "pop", object{"maxDeliveries": 5})
 }
 
 func TestConfigureTakesTheDefaultsForWhatItOmitsOrResets(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
-	b.Configure(t, "q", `{"maxDeliveries":9,"maxSize":10,"retryDelay":7,"retryDelayActive":false}`)
-	putDefaults(t, b.Client, safeDefaults)
+	b.Configure(t, "q", `{"maxDeliveries":9,"retryDelay":7,"leaseTime":8}`)
+	putDefaults(t, b.Client, `{"maxDeliveries":5,"retryDelay":900,"leaseTime":30}`)
 	postOK(t, b, "/api/v1/configure", `{"queue":"q","mode":"merge","options":{"retryDelay":null}}`)
-	requireOptions(t, b.Client, "q", object{"retryDelay": 2000, "retryDelayActive": true, "maxDeliveries": 9, "retryBackoff": 1})
-
-	replaced := b.Configure(t, "q", `{"retryBackoff":3,"retentionEnabled":false}`)
-	require.Equal(t, map[string]any{"maxSize": 10.0}, replaced["switchedOff"])
-	requireOptions(t, b.Client, "q", object{"retryDelayActive": true, "maxDeliveries": 5, "retryBackoff": 3, "retentionEnabled": false})
-	require.NotContains(t, replaced, "switchedOn")
-
-	deleting := b.Configure(t, "q", `{"retentionSeconds":3600}`)
-	require.Equal(t, map[string]any{"retentionSeconds": 3600.0, "completedRetentionSeconds": 604800.0}, deleting["switchedOn"])
-	require.Contains(t, mustJSON(t, deleting["warnings"]), "now deletes stored messages after 3600 seconds")
-	require.NotContains(t, b.Configure(t, "q", `{"retentionSeconds":1800}`), "switchedOn")
-	require.NotContains(t, b.Configure(t, "new", `{}`), "switchedOn")
+	requireOptions(t, b.Client, "q", object{"retryDelay": 900, "maxDeliveries": 9, "leaseTime": 8})
+	b.Configure(t, "q", `{"maxDeliveries":null}`)
+	requireOptions(t, b.Client, "q", object{"retryDelay": 900, "maxDeliveries": 5, "leaseTime": 30})
 }
 
 func TestDefaultsAreCheckedAndCanBeWrittenBack(t *testing.T) {
@@ -95,15 +87,15 @@ func TestDefaultsAreCheckedAndCanBeWrittenBack(t *testing.T) {
 	for body, text := range map[string]string{
 		`{}`: "options", `{"options":null}`: "options", `{"options":[]}`: "options", `{"retryLimit":1}`: "unknown member",
 		`{"options":{"retryLimt":1}}`: "retryLimit", `{"options":{"colour":1}}`: "unknown member", `{"options":{"retryLimit":-1}}`: "retryLimit",
-		`{"options":{"onExhausted":"drop"}}`: "dlq, halt",
+		`{"options":{"onExhausted":"drop"}}`: "dlq, halt", `{"options":{"ttl":60}}`: "maxWaitTimeSeconds",
 	} {
 		response := b.Put(t, defaultsPath, body)
 		require.Equal(t, http.StatusBadRequest, response.Status, body)
 		require.Contains(t, response.Object(t)["error"], text, body)
 	}
-	stored := putDefaults(t, b.Client, `{"retry_limit":"7","leaseTime":null,"retryBackoff":2,"maxSize":5}`)
-	require.JSONEq(t, `{"retryLimit":7,"retryBackoff":2,"maxSize":5}`, mustJSON(t, stored["options"]))
-	require.Contains(t, mustJSON(t, stored["warnings"]), "the retry delay is inactive")
+	stored := putDefaults(t, b.Client, `{"retry_limit":"7","leaseTime":null,"retryBackoff":3,"maxSize":5}`)
+	require.JSONEq(t, `{"retryLimit":7,"retryBackoff":3,"maxSize":5}`, mustJSON(t, stored["options"]))
+	require.Contains(t, mustJSON(t, stored["warnings"]), "retryDelay is 0")
 	require.Equal(t, stored, b.Put(t, defaultsPath, mustJSON(t, stored)).Object(t))
 	require.Equal(t, without(stored, "warnings"), b.Get(t, defaultsPath).Object(t))
 
@@ -116,7 +108,7 @@ func TestTheDefaultsOfATenantOverlayThoseOfTheInstallation(t *testing.T) {
 	b := harness.StartOne(t, append(harness.TenancyByHeader(), `QUEEN_QUEUE_DEFAULTS={"maxDeliveries":4}`)...)
 	own, other := b.WithTenantHeader(uuid.NewString()), b.WithTenantHeader(uuid.NewString())
 	putDefaults(t, own, `{"retryLimit":8}`)
-	for c, want := range map[*harness.Client]object{own: {"maxDeliveries": 4, "retryLimit": 8}, other: {"maxDeliveries": 4, "retryLimit": 3}} {
+	for c, want := range map[*harness.Client]object{own: {"maxDeliveries": 4, "retryLimit": 8}, other: {"maxDeliveries": 4, "retryLimit": 10}} {
 		c.PushTogether(t, "q", "p", 1)
 		requireOptions(t, c, "q", want)
 	}

@@ -14,14 +14,14 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// optionDefaults returns the options that configure reports when none is given.
+// optionDefaults returns the options that configure reports when none is given, with the harness's immediate retries.
 func optionDefaults() map[string]any {
 	return map[string]any{
-		"leaseTime": 300.0, "retryLimit": 3.0, "retryDelay": 1000.0, "deadLetterQueue": true, "dlqAfterMaxRetries": true,
+		"leaseTime": 300.0, "retryLimit": 3.0, "retryDelay": 0.0, "deadLetterQueue": true, "dlqAfterMaxRetries": true,
 		"delayedProcessing": 0.0, "windowBuffer": 0.0, "minPopWaitTime": 0.0, "retentionEnabled": false, "retentionSeconds": 0.0,
 		"completedRetentionSeconds": 0.0, "maxWaitTimeSeconds": 0.0, "encryptionEnabled": false, "dedupWindowSeconds": 3600.0,
-		"priority": 0.0, "ttl": 3600.0, "maxSize": 0.0,
-		"retryDelayActive": false, "retryBackoff": 1.0, "retryMaxDelay": 300000.0, "maxDeliveries": 0.0, "onExhausted": "dlq", "partitionIdleSeconds": 0.0,
+		"priority": 0.0, "maxSize": 0.0,
+		"retryBackoff": 1.0, "retryMaxDelay": 300000.0, "maxDeliveries": 0.0, "onExhausted": "dlq", "partitionIdleSeconds": 0.0,
 		"fairnessSeparator": "", "fairnessWeights": map[string]any{},
 	}
 }
@@ -30,8 +30,8 @@ func optionDefaults() map[string]any {
 const allOptions = `{"leaseTime":45,"retryLimit":7,"retryDelay":2000,"deadLetterQueue":false,"dlqAfterMaxRetries":false,
 	"delayedProcessing":3,"windowBuffer":4,"minPopWaitTime":500,"retentionEnabled":true,"retentionSeconds":86400,
 	"completedRetentionSeconds":3600,"maxWaitTimeSeconds":7200,"encryptionEnabled":false,"dedupWindowSeconds":120,
-	"priority":9,"ttl":60,"maxSize":1000,
-	"retryDelayActive":true,"retryBackoff":1.5,"retryMaxDelay":9000,"maxDeliveries":5,"onExhausted":"halt","partitionIdleSeconds":600,
+	"priority":9,"maxSize":1000,
+	"retryBackoff":1.5,"retryMaxDelay":9000,"maxDeliveries":5,"onExhausted":"halt","partitionIdleSeconds":600,
 	"fairnessSeparator":"/","fairnessWeights":{"vip":10}}`
 
 func with(base map[string]any, keyValues ...any) map[string]any {
@@ -67,7 +67,6 @@ func TestConfigureEchoesEveryOption(t *testing.T) {
 	var want map[string]any
 	require.NoError(t, json.Unmarshal([]byte(allOptions), &want))
 	require.Equal(t, want, b.Configure(t, q, allOptions)["options"])
-	require.Equal(t, optionDefaults(), b.Configure(t, q, `{}`)["options"], "a plain call resets everything")
 }
 
 func TestConfigureForms(t *testing.T) {
@@ -84,14 +83,12 @@ func TestConfigureForms(t *testing.T) {
 		"null labels are absent":                  {`{"queue":%q,"namespace":null,"task":null,"options":{"leaseTime":10}}`, with(base, "leaseTime", 10.0), "", ""},
 		"null options mean their default":         {`{"queue":%q,"options":{"leaseTime":null,"deadLetterQueue":null,"namespace":null}}`, base, "", ""},
 		"no options at all":                       {`{"queue":%q}`, base, "", ""},
-		"unknown keys do not matter":              {`{"queue":%q,"later":1,"options":{"retentionSinkHold":"x","future":{}}}`, base, "", ""},
 		"minPopWaitTime is clamped from above":    {`{"queue":%q,"options":{"minPopWaitTime":100000}}`, with(base, "minPopWaitTime", 60000.0), "", ""},
 		"minPopWaitTime is clamped from below":    {`{"queue":%q,"options":{"minPopWaitTime":-1}}`, base, "", ""},
 		"dedupWindowSeconds is floored":           {`{"queue":%q,"options":{"dedupWindowSeconds":-9}}`, with(base, "dedupWindowSeconds", 0.0), "", ""},
 		"zero and false are values":               {`{"queue":%q,"options":{"retryLimit":0,"deadLetterQueue":false}}`, with(base, "retryLimit", 0.0, "deadLetterQueue", false), "", ""},
 		"replace by name":                         {`{"queue":%q,"mode":"replace","options":{"leaseTime":20}}`, with(base, "leaseTime", 20.0), "", ""},
 		"null mode is replace":                    {`{"queue":%q,"mode":null,"options":{"leaseTime":20}}`, with(base, "leaseTime", 20.0), "", ""},
-		"a replace key in the options is nothing": {`{"queue":%q,"options":{"replace":false}}`, base, "", ""},
 		"merge on a new queue starts at defaults": {`{"queue":%q,"mode":"merge","options":{"retryLimit":5}}`, with(base, "retryLimit", 5.0), "", ""},
 	}
 	for name, c := range cases {

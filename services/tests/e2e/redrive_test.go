@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -15,10 +16,13 @@ import (
 
 const redrivePath = "/api/v1/dlq/redrive"
 
-// redriven sends a redrive with more members, and returns its replayed and remaining. It first
+// redriven sends a redrive, by default to all groups, with more members, and returns its replayed and remaining. It first
 // requires that a dry run forecasts the same.
 func redriven(t *testing.T, b *harness.Broker, queue, more string) [2]int {
 	t.Helper()
+	if !strings.Contains(more, "onlyGroup") {
+		more += `,"onlyGroup":false`
+	}
 	forecast := postOK(t, b, redrivePath, fmt.Sprintf(`{"queue":%q,"dryRun":true%s}`, queue, more))
 	out := postOK(t, b, redrivePath, fmt.Sprintf(`{"queue":%q%s}`, queue, more))
 	require.Equal(t, without(out, "dryRun"), without(forecast, "dryRun"))
@@ -122,7 +126,7 @@ func TestRedriveOfEncryptedAndUnreplayableDeadLetters(t *testing.T) {
 	require.Equal(t, []bool{true}, sealed("other"))
 	giveUp(t, b, "other", "p", "g", 0, "")
 	require.Equal(t, [2]int{1, 0}, redriven(t, b, "other", `,"toQueue":"sealed"`))
-	out = postOK(t, b, redrivePath, `{"queue":"sealed"}`)
+	out = postOK(t, b, redrivePath, `{"queue":"sealed","onlyGroup":false}`)
 	require.Equal(t, []any{1.0, 0.0}, []any{out["replayed"], out["remaining"]})
 	require.Equal(t, []string{"0", "1", "2", "3", "4", "3", "4"}, allOf(t, b, q, "p"))
 	require.Equal(t, []bool{true, true, true}, sealed(q))
@@ -142,7 +146,7 @@ func TestConcurrentAndAbandonedRedrivesReplayEachMessageOnce(t *testing.T) {
 	b, q := shared(t)
 	const each = 1200
 	fillInSQL(t, b, q, 2, 0, each)
-	body := fmt.Appendf(nil, `{"queue":%q,"limit":5000}`, q)
+	body := fmt.Appendf(nil, `{"queue":%q,"limit":5000,"onlyGroup":false}`, q)
 	var wg sync.WaitGroup
 	for _, timeout := range []time.Duration{15 * time.Millisecond, time.Minute, time.Minute} {
 		wg.Go(func() {
@@ -172,7 +176,7 @@ func TestRedriveOfALargeQueue(t *testing.T) {
 			pushed := besidePushes(t, b, q, func() { require.Equal(t, [2]int{1, total - 1}, redriven(t, b, q, `,"limit":1`)) })
 			pushed += besidePushes(t, b, q, func() {
 				for left := total - 1; left > 0; {
-					out := postOK(t, b, redrivePath, fmt.Sprintf(`{"queue":%q,"limit":%d}`, q, limit))
+					out := postOK(t, b, redrivePath, fmt.Sprintf(`{"queue":%q,"limit":%d,"onlyGroup":false}`, q, limit))
 					require.EqualValues(t, min(left, limit), out["replayed"])
 					left -= min(left, limit)
 					require.EqualValues(t, left, out["remaining"])

@@ -180,9 +180,8 @@ func TestEachGroupGetsTheReplayOfItsOwnDeadLetter(t *testing.T) {
 	}
 	dead := b.DLQ(t, q, "&consumerGroup=a")[0]
 	path := "/api/v1/dlq/" + dead.ID + "/replay"
-	requireBadPost(t, b, path, `{"onlyGroup":true,"partition":"other"}`, "own partition")
+	require.Equal(t, http.StatusConflict, b.Post(t, path, `{"onlyGroup":true,"queue":"unread-`+q+`"}`).Status)
 	requireBadPost(t, b, path, `{"onlyGroup":null}`, "is null")
-	requireBadPost(t, b, redrivePath, fmt.Sprintf(`{"queue":%q,"toQueue":"other"%s}`, q, onlyGroup), "own queue")
 	require.Equal(t, http.StatusNotFound, b.Post(t, redrivePath, `{"queue":"none-`+q+`"`+onlyGroup+`}`).Status)
 
 	require.Equal(t, true, postOK(t, b, path, `{"onlyGroup":true,"partition":"p"}`)["onlyGroup"])

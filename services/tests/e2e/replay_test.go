@@ -38,7 +38,7 @@ func TestRetryReplaysTheNewestDeadLetter(t *testing.T) {
 	requireUUIDv7(t, as["message_id"].(string))
 	require.Equal(t, map[string]any{
 		"success": true, "result": "moved", "queue": q, "partition": "p", "consumerGroup": "b", "dlqId": newest.ID,
-		"originalTransactionId": txn, "dlqRowRemoved": true,
+		"originalTransactionId": txn, "dlqRowRemoved": true, "onlyGroup": true,
 		"replayedAs": map[string]any{
 			"index": 0.0, "message_id": as["message_id"], "transaction_id": "dlq:" + newest.ID, "queueName": q, "status": "queued", "offset": 1.0,
 		},
@@ -47,12 +47,11 @@ func TestRetryReplaysTheNewestDeadLetter(t *testing.T) {
 	require.Len(t, rows, 1, "only that dead letter is removed")
 	require.Equal(t, "a", rows[0].ConsumerGroup)
 
-	for _, group := range []string{"a", "b"} {
-		p := b.Pop(t, q, "batch=10&consumerGroup="+group)
-		require.Equal(t, []string{"dlq:" + newest.ID}, p.IDs())
-		require.JSONEq(t, `{"n":1}`, p.Payloads()[0])
-		require.Equal(t, as["message_id"], p.Messages[0].ID)
-	}
+	b.Pop(t, q, "consumerGroup=a").RequireEmpty(t)
+	p := b.Pop(t, q, "batch=10&consumerGroup=b")
+	require.Equal(t, []string{"dlq:" + newest.ID}, p.IDs())
+	require.JSONEq(t, `{"n":1}`, p.Payloads()[0])
+	require.Equal(t, as["message_id"], p.Messages[0].ID)
 }
 
 func TestReplayWakesAWaitingPop(t *testing.T) {

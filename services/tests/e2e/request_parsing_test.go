@@ -91,23 +91,24 @@ func TestLikelyMistakesAreRejected(t *testing.T) {
 	require.False(t, b.DB.HasQueue(t, q))
 }
 
-func TestUnknownNamesAndWordsAreReported(t *testing.T) {
+func TestUnknownNamesAreRejectedUnlessTheCallOnlyReads(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
-	const counter = `queen_http_request_warnings_total{http_route="/api/v1/push"}`
 	const repeats = 20 // on one connection, to cover the fast path and the pop query cache too
 	for range repeats {
-		a := b.Post(t, pushPath+"?x=1", `{"items":[{"queue":"q","payload":1,"färg\r\n":1},{"queue":"q","payload":2,"färg\r\n":2}]}`)
-		require.Equal(t, http.StatusCreated, a.Status, a)
-		require.Equal(t, `unknown parameter "x" is ignored; unknown member "f\u00e4rg\r\n" in items[0] is ignored`, a.Header.Get(warningHeader))
-		a = b.Get(t, harness.PopPath("empty", "consumerGroup=g&subscriptionMode=soon"))
-		require.Equal(t, `unknown subscriptionMode "soon" counts as "all"`, a.Header.Get(warningHeader))
-		requireUnderstood(t, b.Get(t, harness.PopPath("empty", "consumerGroup=g")), http.StatusNoContent)
+		for want, a := range map[string]harness.Response{
+			`unknown parameter "x"`:      b.Post(t, pushPath+"?x=1", `{"items":[{"queue":"q","payload":1}]}`),
+			`unknown member "runAt"`:     b.Post(t, pushPath, `{"items":[{"queue":"q","payload":1},{"queue":"q","payload":2,"runAt":2}]}`),
+			`unknown parameter "colour"`: b.Get(t, harness.PopPath("q", "wait=true&colour=red")),
+		} {
+			require.Equal(t, http.StatusBadRequest, a.Status, a)
+			require.Contains(t, a.ErrorText(t), want)
+		}
+		a := b.Get(t, "/api/v1/resources/namespaces?f%C3%A4rg%0D%0A=1")
+		require.Equal(t, `unknown parameter "f\u00e4rg\r\n" is ignored`, a.Header.Get(warningHeader))
 	}
-	parked := b.Get(t, harness.PopPath("empty", "wait=true&timeout=200&colour=red"))
-	require.Equal(t, `unknown parameter "colour" is ignored`, parked.Header.Get(warningHeader))
-	require.Contains(t, b.Get(t, "/api/v1/status/analytics?interval=week").Header.Get(warningHeader), `"week" counts as "hour"`)
-	require.InDelta(t, repeats, b.Metric(t, counter), 0)
+	require.False(t, b.DB.HasQueue(t, "q"))
+	require.InDelta(t, repeats, b.Metric(t, `queen_http_request_warnings_total{http_route="/api/v1/resources/namespaces"}`), 0)
 }
 
 func TestCallsThatDeleteOrSeekTakeOnlyKnownFilters(t *testing.T) {
@@ -192,8 +193,8 @@ func TestConfigureNamesOptionsWithoutEffect(t *testing.T) {
 		}
 		return options
 	}
-	require.ElementsMatch(t, []string{"priority", "ttl", "retentionSeconds", "deadLetterQueue", "leaseTime"},
-		warned(`"leaseTime":9,"options":{"priority":-1,"retryDelay":50,"maxSize":"7","ttl":9,"retentionSeconds":9,"deadLetterQueue":false}`))
+	require.ElementsMatch(t, []string{"ttl", "retentionSeconds", "deadLetterQueue"},
+		warned(`"options":{"priority":-1,"retryDelay":50,"maxSize":"7","ttl":3600,"retentionSeconds":9,"deadLetterQueue":false}`))
 	require.Empty(t, warned(`"mode":"Merge","options":{"retention_enabled":true,"dlqAfterMaxRetries":false}`), "the stored options give them an effect")
 	require.Empty(t, warned(`"namespace":null,"options":{"leaseTime":300,"priority":0,"maxSize":0,"retentionEnabled":false,"retentionSeconds":0,"encryptionEnabled":false}`))
 }

@@ -53,7 +53,7 @@ func messageCounts(total, pending, processing, completed, dead float64) object {
 // one, dead-lettered one and leased two. The two messages in p2 are unread.
 func setUpQueue(t *testing.T, b *harness.Broker, q string) {
 	t.Helper()
-	b.Configure(t, q, `{"priority":4,"namespace":"depot","task":"scan","leaseTime":60,"ttl":77}`)
+	b.Configure(t, q, `{"priority":4,"namespace":"depot","task":"scan","leaseTime":60}`)
 	b.PushTogether(t, q, "p1", 5)
 	b.PushEach(t, q, "p2", 2)
 	p := b.PopPartition(t, q, "p1", "consumerGroup=g&batch=2")
@@ -111,8 +111,8 @@ func TestQueueStatusDetail(t *testing.T) {
 	require.Equal(t, object{
 		"id": harness.Value[string](t, b.DB, `SELECT id::text FROM queen.queues WHERE name = $1`, q), "name": q, "namespace": "depot", "task": "scan",
 		"priority": 4.0, "encryptionActive": false,
-		"config": object{"leaseTime": 60.0, "retryLimit": 3.0, "retryDelay": 1000.0, "ttl": 77.0, "maxQueueSize": 0.0, "deadLetterQueue": true,
-			"retryDelayActive": false, "retryBackoff": 1.0, "retryMaxDelay": 300000.0, "maxDeliveries": 0.0, "onExhausted": "dlq"},
+		"config": object{"leaseTime": 60.0, "retryLimit": 3.0, "retryDelay": 0.0, "ttl": 3600.0, "maxQueueSize": 0.0, "deadLetterQueue": true,
+			"retryBackoff": 1.0, "retryMaxDelay": 300000.0, "maxDeliveries": 0.0, "onExhausted": "dlq"},
 	}, queue)
 	require.Equal(t, object{"messages": messageCounts(7, 5, 2, 1, 1)}, d["totals"])
 	partitions := d["partitions"].([]any)
@@ -133,7 +133,7 @@ func TestQueueStatusDetail(t *testing.T) {
 	detail := getObject(t, b, "/api/v1/resources/queues/"+q)
 	require.Equal(t, messageCounts(7, 5, 2, 1, 1), detail["totals"])
 	require.Equal(t, p1["stats"], detail["partitions"].([]any)[0].(object)["stats"])
-	require.Equal(t, with(optionDefaults(), "priority", 4.0, "leaseTime", 60.0, "ttl", 77.0, "namespace", "depot", "task", "scan"), detail["options"])
+	require.Equal(t, with(optionDefaults(), "priority", 4.0, "leaseTime", 60.0, "namespace", "depot", "task", "scan"), detail["options"])
 }
 
 func TestRefreshedQueueStatistics(t *testing.T) {

@@ -56,7 +56,6 @@ func TestAScheduleCanBeReadAndPutBack(t *testing.T) {
 	var resumed struct{ NextAt, UpdatedAt time.Time }
 	tryPutSchedule(t, b, path, `{"everyMs":3600000,"payload":1}`).Into(t, &resumed)
 	require.Equal(t, time.Hour, resumed.NextAt.Sub(resumed.UpdatedAt))
-	require.Contains(t, tryPutSchedule(t, b, path, `{"everyMs":3600000,"payload":1,"colour":1}`).Header.Get("Queen-Warning"), "colour")
 
 	require.Equal(t, http.StatusBadRequest, b.Delete(t, schedulesPath+path+"?partition=7").Status)
 	require.Equal(t, true, b.Delete(t, schedulesPath+path).Object(t)["deleted"])
@@ -154,4 +153,17 @@ func TestSchedulesShareTheQuotaSwitchAndEncryptionOfTimers(t *testing.T) {
 	require.Equal(t, http.StatusOK, b.Post(t, "/api/v1/system/kv-timers", `{"timersSchedule":false}`).Status)
 	require.Equal(t, "timers_disabled", tryPutSchedule(t, b, "q/a", body).Object(t)["error"])
 	require.Equal(t, true, b.Delete(t, schedulesPath+"q/a").Object(t)["deleted"])
+}
+
+func TestAScheduleIsEncryptedBeforeItFiresIntoAQueueThatHasBegunToEncrypt(t *testing.T) {
+	t.Parallel()
+	key := "QUEEN_ENCRYPTION_KEY=" + strings.Repeat("5a", 32)
+	b := harness.StartOne(t, key)
+	b.Configure(t, "q", `{"encryptionEnabled":true}`)
+	putSchedule(t, b, "q/a", `{"cron":"@yearly","payload":1}`)
+	b.DB.Exec(t, `UPDATE queen.log_schedules SET payload = '"secret"', key_id = NULL, next_at = now()`) // as if it were older than the option
+	b.DB.Exec(t, `ALTER TABLE queen.log_staged ADD CHECK (key_id IS NOT NULL)`)
+	harness.StartSweeper(t, b.DB, key)
+	require.Equal(t, []string{`"secret"`}, awaitMessages(t, b.Client, "q", 1).Payloads())
+	require.True(t, harness.Value[bool](t, b.DB, `SELECT payload NOT LIKE '%secret%' FROM queen.log_schedules`))
 }

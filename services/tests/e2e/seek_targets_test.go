@@ -58,6 +58,7 @@ func TestSeekToAnOffsetAndToTheStart(t *testing.T) {
 	requireBadPost(t, b, path, `{"offset":-1}`, "a whole number from 0")
 	requireBadPost(t, b, seekPath("g", q), `{"offset":1}`, "one partition")
 	for _, body := range []string{
+		`{"toEnd":true,"timestamp":"2020-01-01"}`,
 		`{"offset":1,"toEnd":true}`, `{"offset":1,"toStart":true}`, `{"toStart":true,"timestamp":"now"}`, `{"toStart":false}`, `{"offset":null}`,
 	} {
 		requireBadPost(t, b, path, body, "exactly one target")

@@ -126,7 +126,6 @@ func TestStreamRequestsRejectBadInput(t *testing.T) {
 	s := newStream(t, harness.Shared(t), 1)
 	ids := `{"query_id":"` + s.id + `","partition_id":"` + s.partitionID + `",`
 	op := func(rest string) string { return ids + `"state_ops":[{"type":"upsert",` + rest + `}]}` }
-	require.Contains(t, s.b.Post(t, queriesPath, `{"name":"n","zzz":"q"}`).Header.Get("Queen-Warning"), "zzz", "a rejection also warns")
 	for _, c := range []struct{ path, body, want string }{
 		{queriesPath, `{"source_queue":"q","config_hash":"h"}`, "name is required"},
 		{queriesPath, `{"name":"n","source_queue":"","config_hash":"h"}`, "source_queue is required"},
@@ -215,19 +214,6 @@ func TestStreamsWithTenancyEncryptionAndTwoBrokers(t *testing.T) {
 	require.Contains(t, string(b.WithToken(harness.DefaultTenant).Get(t, "/metrics/prometheus").Body), `queen_streams_cycles_total{outcome="committed"} 2`)
 }
 
-func TestStreamCyclesWarnAboutOmissions(t *testing.T) {
-	t.Parallel()
-	s := newStream(t, harness.Shared(t), 1)
-	res := s.b.Post(t, cyclePath, s.body(t, members{
-		"consumer_group": streamGroup, "state_ops": []members{{"type": "upsert", "key": "k"}},
-		"ack": members{"leaseId": s.pop(t, "1").LeaseID}, "release_lease": false,
-	}))
-	require.Equal(t, true, res.Object(t)["success"], res)
-	require.Contains(t, res.Header.Get("Queen-Warning"), `without "value" stores {}`)
-	require.Contains(t, res.Header.Get("Queen-Warning"), `without "count" acknowledges nothing`)
-	require.JSONEq(t, `{}`, string(s.state(t, nil)[0].Value))
-}
-
 func TestStreamCycleWarnsIfItIsNotSafeToRepeat(t *testing.T) {
 	t.Parallel()
 	s := newStream(t, harness.Shared(t), 4)
@@ -243,4 +229,15 @@ func TestStreamCycleWarnsIfItIsNotSafeToRepeat(t *testing.T) {
 	require.Contains(t, warning(counted, false), "to make it safe to repeat")
 	require.EqualValues(t, 2, s.b.DB.Committed(t, s.source, s.partition, streamGroup))
 	require.Empty(t, warning(counted, true))
+}
+
+func TestACycleThatEndsItsLeaseCompletesOnlyUpToTheMessageThatItNames(t *testing.T) {
+	t.Parallel()
+	b, _ := shared(t)
+	s := newStream(t, b, 5)
+	s.commit(t, members{"ack": ackOf(s.pop(t, "5").Messages, 2)})
+	p := s.pop(t, "5")
+	require.Equal(t, []string{"2", "3", "4"}, p.Payloads())
+	s.commit(t, members{"ack": members{"leaseId": p.Messages[0].LeaseID, "offset": 3}})
+	require.Equal(t, []string{"4"}, s.pop(t, "5").Payloads())
 }

@@ -105,7 +105,7 @@ func TestStreamCycleThatEndsTheLeaseAndNamesAnAcknowledgedMessage(t *testing.T) 
 			require.EqualValues(t, 2, s.b.DB.Committed(t, s.source, s.partition, streamGroup))
 
 			require.Contains(t, string(s.commit(t, members{"ack": ack}).Ack), `"lease_released":true`)
-			require.EqualValues(t, len(ids), s.b.DB.Committed(t, s.source, s.partition, streamGroup))
+			require.EqualValues(t, 2, s.b.DB.Committed(t, s.source, s.partition, streamGroup))
 			require.Equal(t, numbers(0, 1), s.emitted(t))
 		})
 	}

@@ -36,7 +36,6 @@ func TestStreamStateFilters(t *testing.T) {
 	}{
 		{members{"keys": nil}, all},
 		{members{"keys": []string{}, "key_prefix": ""}, all},
-		{members{"keys": "B", "ripe_at_or_before": "soon"}, all},
 		{members{"keys": []string{long, "B", "B", "missing"}}, []string{"B", long}},
 		{members{"key_prefix": "a\x1f"}, all[2:4]},
 		{members{"key_prefix": "a%"}, []string{"a%"}},

@@ -32,7 +32,7 @@ func TestTraceAsTheClientsSendIt(t *testing.T) {
 	b.PushEach(t, q, "p", 1)
 	pid := b.DB.PartitionID(t, q, "p")
 	name := "flow-" + q
-	full := traced(t, b, pid, "a/b", "consumerGroup", "g", "eventType", "step", "workerId", "mine", "traceNames", []any{name, "z-" + q, 7, nil, "", name}, "data", []int{1})
+	full := traced(t, b, pid, "a/b", "consumerGroup", "g", "eventType", "step", "traceNames", []any{name, "z-" + q, 7, nil, "", name}, "data", []int{1})
 	plain := traced(t, b, pid, "a/b", "consumerGroup", nil, "traceNames", nil)
 	single := traced(t, b, pid, "c", "traceNames", name)
 	odd := traced(t, b, pid, "c", "traceNames", object{"not": "a name"}, "eventType", "")

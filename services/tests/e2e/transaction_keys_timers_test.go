@@ -154,6 +154,26 @@ func TestRequiredPutIfAbsentGatesAPush(t *testing.T) {
 	require.EqualValues(t, 0, lastOffsets(t, b, q))
 }
 
+func TestAFailedConditionRollsBackAcksPushesAndTimers(t *testing.T) {
+	t.Parallel()
+	b, q, p := leased(t, 1, "")
+	ns := namespace()
+	requireCommitted(t, transact(t, b, object{"kv": ops(in(ns, put("k", 1.0)))}))
+	for _, condition := range []object{putIfAbsent("k", 2.0), put("k", 2.0, "expect", 0), del("k", "expect", 0), incr("c", 2, "max", 1)} {
+		for _, body := range []object{
+			{"operations": ops(push(harness.Item{Queue: q, Partition: "p", Payload: 1}))},
+			{"operations": ops(ack(p.Messages[0].Ack("completed")))},
+			{"timers": ops(object{"op": "schedule", "queue": q, "timerKey": "t", "delayMs": 0, "payloadJson": 1})},
+		} {
+			body["kv"] = ops(in(ns, condition))
+			require.Equal(t, "kv_precondition", transact(t, b, body)["reason"], body)
+		}
+		require.Equal(t, false, requireCommitted(t, transact(t, b, object{"kv": ops(in(ns, condition))}))[0]["applied"], "it is alone")
+	}
+	require.False(t, b.AckOK(t, "", p.Acks("completed")...)[0].Noop)
+	require.EqualValues(t, 0, lastOffsets(t, b, q))
+}
+
 // A rejected write that is not required is reported, and the transaction still commits.
 func TestTransactionCommitsDespiteRejectedOptionalWrites(t *testing.T) {
 	t.Parallel()
@@ -162,7 +182,8 @@ func TestTransactionCommitsDespiteRejectedOptionalWrites(t *testing.T) {
 	requireCommitted(t, transact(t, b, object{"operations": []any{}, "kv": ops(in(ns, put("k", 1.0)))}))
 	results := requireCommitted(t, transact(t, b, object{
 		"operations": ops(push(harness.Item{Queue: q, Payload: 1})),
-		"kv":         ops(in(ns, putIfAbsent("k", 2.0)), in(ns, del("none")), in(ns, put("other", 1.0, "expect", 5)), in(ns, incr("c", 2, "max", 1))),
+		"kv": ops(in(ns, putIfAbsent("k", 2.0, "required", false)), in(ns, del("none")),
+			in(ns, put("other", 1.0, "expect", 5, "required", false)), in(ns, incr("c", 2, "max", 1, "required", false))),
 	}))
 	require.Equal(t, []any{"exists", "absent", "absent", "limit"}, column(results[1:], "reason"))
 	require.Equal(t, []any{false, false, false, false}, column(results[1:], "applied"))

@@ -79,7 +79,7 @@ func TestRepeatedTransactionIsNotTakenForAnotherMessageWithItsID(t *testing.T) {
 	}
 	works := map[string]func(q, ns string, n int) object{
 		"push": func(q, _ string, n int) object { return pushing(q+"-to", n) },
-		"key":  func(_, ns string, n int) object { return object{"kv": ops(in(ns, putIfAbsent("k", float64(n))))} },
+		"key":  func(_, ns string, n int) object { return object{"kv": ops(in(ns, put("k", float64(n))))} },
 		"timer": func(q, _ string, n int) object {
 			return object{"timers": ops(object{"op": "schedule", "queue": q + "-to", "timerKey": "k", "txn": "t", "delayMs": 3_600_000 + n, "payload": "e30="})}
 		},

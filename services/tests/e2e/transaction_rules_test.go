@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -168,12 +167,4 @@ func TestConcurrentTransactionsOnOneAckCommitOnce(t *testing.T) {
 	}
 	require.Equal(t, 1, won)
 	require.Len(t, b.Pop(t, q+"-to", "").Messages, 1)
-}
-
-func TestTransactionIgnoresUnknownMembers(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	response := b.TransactRaw(t, fmt.Sprintf(`{"future":1,"requiredLeases":[],"operations":[{"type":"push","queue":%q,"payload":1}]}`, q))
-	require.True(t, response.Success, "%s", response.Response)
-	require.Len(t, b.Pop(t, q, "").Messages, 1)
 }

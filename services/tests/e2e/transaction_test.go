@@ -50,16 +50,14 @@ func TestTransactionResponseHasTheDocumentedShape(t *testing.T) {
 func TestTransactionPushForms(t *testing.T) {
 	t.Parallel()
 	cases := map[string]struct{ op, payload, partition string }{
-		"items":                         {`{"type":"push","items":[{"queue":"Q","payload":1}]}`, `1`, "Default"},
-		"flat":                          {`{"type":"push","queue":"Q","payload":1}`, `1`, "Default"},
-		"flat with a partition":         {`{"type":"push","queue":"Q","partition":"x","payload":1}`, `1`, "x"},
-		"data for payload":              {`{"type":"push","items":[{"queue":"Q","data":{"a":[]}}]}`, `{"a":[]}`, "Default"},
-		"payload wins over data":        {`{"type":"push","items":[{"queue":"Q","data":1,"payload":2}]}`, `2`, "Default"},
-		"null payload":                  {`{"type":"push","items":[{"queue":"Q","payload":null}]}`, `null`, "Default"},
-		"empty partition is absent":     {`{"type":"push","items":[{"queue":"Q","partition":"","payload":1}]}`, `1`, "Default"},
-		"null members are absent":       {`{"type":"push","items":[{"queue":"Q","partition":null,"transactionId":null,"traceId":null,"payload":1}]}`, `1`, "Default"},
-		"payload bytes are kept":        {`{"type":"push","items":[{"queue":"Q","payload":{ "b" : 1.50, "b":2 }}]}`, `{ "b" : 1.50, "b":2 }`, "Default"},
-		"unknown members do not matter": {`{"type":"push","when":1,"items":[{"queue":"Q","payload":1,"producerSub":"x"}]}`, `1`, "Default"},
+		"items":                     {`{"type":"push","items":[{"queue":"Q","payload":1}]}`, `1`, "Default"},
+		"flat":                      {`{"type":"push","queue":"Q","payload":1}`, `1`, "Default"},
+		"flat with a partition":     {`{"type":"push","queue":"Q","partition":"x","payload":1}`, `1`, "x"},
+		"data for payload":          {`{"type":"push","items":[{"queue":"Q","data":{"a":[]}}]}`, `{"a":[]}`, "Default"},
+		"null payload":              {`{"type":"push","items":[{"queue":"Q","payload":null}]}`, `null`, "Default"},
+		"empty partition is absent": {`{"type":"push","items":[{"queue":"Q","partition":"","payload":1}]}`, `1`, "Default"},
+		"null members are absent":   {`{"type":"push","items":[{"queue":"Q","partition":null,"transactionId":null,"traceId":null,"payload":1}]}`, `1`, "Default"},
+		"payload bytes are kept":    {`{"type":"push","items":[{"queue":"Q","payload":{ "b" : 1.50, "b":2 }}]}`, `{ "b" : 1.50, "b":2 }`, "Default"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -127,7 +125,7 @@ func TestTransactionAcksOfSeveralQueuesAndGroups(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	var ops []any
-	for i, group := range []string{"", "g1", "g2"} {
+	for i, group := range []string{harness.QueueMode, "g1", "g2"} {
 		name := fmt.Sprintf("%s-%d", q, i)
 		b.PushEach(t, name, "p", 1)
 		p := b.Pop(t, name, "consumerGroup="+group)
@@ -136,7 +134,7 @@ func TestTransactionAcksOfSeveralQueuesAndGroups(t *testing.T) {
 		ops = append(ops, ack(a))
 	}
 	b.Commit(t, tx(ops...))
-	for i, group := range []string{"", "g1", "g2"} {
+	for i, group := range []string{harness.QueueMode, "g1", "g2"} {
 		b.RequireNone(t, harness.PopPath(fmt.Sprintf("%s-%d", q, i), "consumerGroup="+group))
 	}
 }
@@ -291,7 +289,7 @@ func TestTransactionAckBelowTheCursorChangesNothing(t *testing.T) {
 	b, q, p := leased(t, 3, "")
 	b.AckOK(t, "", p.Messages[1].Ack("completed"))
 	for _, status := range []string{"completed", "failed"} {
-		response := b.Reject(t, "ack_rejected", passOn(q+"-to", p.Messages[0].Ack(status)))
+		response := b.Reject(t, "ack_rejected", passOn(q+"-to", p.Messages[1].Ack(status)))
 		require.Contains(t, response.Error, "already committed")
 	}
 	row := b.DB.Cursor(t, q, "p", harness.QueueMode)

@@ -39,7 +39,7 @@ const seedPause = 150 * time.Millisecond
 
 func queueOptions() map[string]object {
 	labelled := func(namespace, task string, options object) object {
-		all := object{"namespace": namespace, "task": task, "leaseTime": 30}
+		all := object{"namespace": namespace, "task": task, "leaseTime": 30, "retryLimit": 3, "retryDelay": 0, "retryBackoff": 1}
 		maps.Copy(all, options)
 		return all
 	}

@@ -11,8 +11,44 @@ import (
 
 // exceptions lists what the manual of a release shows and the working tree has changed on purpose.
 // A failing check prints the lines to add.
-var exceptions = []exception{
+var exceptions = slices.Concat([]exception{
 	{8, areaMetrics, "queen_encryption_inactive_queues", "the metric queen_encryption_inactive_queues is gone"},
+	{8, areaOpenAPI, "maxSizeActive", "DELETE /api/v1/queue-defaults response 200 application/json body.effective.maxSizeActive is gone"},
+	{8, areaOpenAPI, "retryDelayActive", "GET /api/v1/messages/{partitionId}/{transactionId} response 200 application/json body.queueConfig.retryDelayActive is gone"},
+	{8, areaOpenAPI, "retryDelayActive", "GET /api/v1/partitions/messages/{offset} response 200 application/json body.queueConfig.retryDelayActive is gone"},
+	{8, areaOpenAPI, "maxSizeActive", "GET /api/v1/queue-defaults response 200 application/json body.effective.maxSizeActive is gone"},
+	{8, areaOpenAPI, "maxSizeActive", "GET /api/v1/resources/queues/{queue} response 200 application/json body.options.maxSizeActive is gone"},
+	{8, areaOpenAPI, "retryDelayActive", "GET /api/v1/status/queues/{queue} response 200 application/json body.queue.config.retryDelayActive is gone"},
+	{8, areaOpenAPI, "/api/v1/system/ephemeral", "GET /api/v1/system/ephemeral response 200 application/json body.detail is gone"},
+	{8, areaOpenAPI, "/api/v1/system/ephemeral", "GET /api/v1/system/ephemeral response 200 application/json body.error is gone"},
+	{8, areaOpenAPI, "maxSizeActive", "POST /api/v1/configure response 200 application/json body.options.maxSizeActive is gone"},
+	{8, areaOpenAPI, "switchedOff", "POST /api/v1/configure response 200 application/json body.switchedOff is gone"},
+	{8, areaOpenAPI, "switchedOn", "POST /api/v1/configure response 200 application/json body.switchedOn is gone"},
+	{8, areaOpenAPI, "/api/v1/system/ephemeral", "POST /api/v1/system/ephemeral response 200 application/json body.detail is gone"},
+	{8, areaOpenAPI, "/api/v1/system/ephemeral", "POST /api/v1/system/ephemeral response 200 application/json body.error is gone"},
+	{8, areaOpenAPI, "maxSizeActive", "PUT /api/v1/queue-defaults response 200 application/json body.effective.maxSizeActive is gone"},
+	{8, areaOutput, "retryDelayActive", "0 queue configure orders --lease-time 1h --namespace shop --task billing: output.options.retryDelayActive is gone"},
+	{8, areaOutput, "ttl", "0 queue configure orders --lease-time 1h --namespace shop --task billing: output.options.ttl is gone"},
+	{8, areaOutput, "ttl", "0 queue describe orders: output.options.ttl is gone"},
+	{8, areaFlags, "--retry-delay-active", "queenctl defaults set --retry-delay-active is gone"},
+	{8, areaFlags, "--retry-delay-active", "queenctl queue configure --retry-delay-active is gone"},
+	{8, areaGoAPI, "ReplayMessageToGroup", "(*Client).ReplayMessageToGroup: removed"},
+	{8, areaGoAPI, "MaxSizeActive", "QueueOptions.MaxSizeActive: removed"},
+	{8, areaGoAPI, "RetryDelayActive", "QueueOptions.RetryDelayActive: removed"},
+	{8, areaGoAPI, "TTL", "QueueOptions.TTL: removed"},
+},
+	stateIn503("ephemeral", "cellBytes cellMaxBytes ephemeralEnabled epoch grantedTenants mirrored queues requireGrant retainedBytes"),
+	stateIn503("kv-timers", "bufferHealthy bufferedMessages kvEnabled maintenanceMode message mirrored popMaintenanceMode quotaAgeMs quotaHot quotaTenants timersFireEnabled timersScheduleEnabled"),
+	stateIn503("maintenance", "bufferHealthy bufferedMessages kvEnabled maintenanceMode message mirrored popMaintenanceMode quotaAgeMs quotaHot quotaTenants timersFireEnabled timersScheduleEnabled"),
+	stateIn503("maintenance/pop", "bufferHealthy bufferedMessages kvEnabled maintenanceMode message mirrored popMaintenanceMode quotaAgeMs quotaHot quotaTenants timersFireEnabled timersScheduleEnabled"),
+)
+
+// stateIn503 lists the members that a switch's route no longer returns when it cannot store the change.
+func stateIn503(route, members string) (list []exception) {
+	for member := range strings.FieldsSeq(members) {
+		list = append(list, exception{8, areaOpenAPI, "503", "POST /api/v1/system/" + route + " response 503 application/json body." + member + " is gone"})
+	}
+	return list
 }
 
 // exception is one deliberate break.

@@ -59,7 +59,7 @@ func TestDataOfFeaturesOpensAfterTheUpgrade(t *testing.T) {
 		for path := range before {
 			after[path] = get(t, b, path)
 		}
-		requireCompatible(t, valueBreaks("", before, after))
+		requireCompatible(t, unconverted(released, valueBreaks("", before, after)))
 		// The checks make rows due with SQL, of which a sweeper learns only by polling.
 		current.StartSweeper(t, db, encryptionKey, "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS=1000")
 		for name, then := range checks {

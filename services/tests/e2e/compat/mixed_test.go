@@ -128,7 +128,7 @@ func exchange(t *testing.T, from, to *harness.Broker, name string) {
 
 func exchangeMessages(t *testing.T, from, to *harness.Broker, queue string) {
 	t.Helper()
-	from.Configure(t, queue, `{"leaseTime":3600,"retryLimit":1,"deadLetterQueue":true,"dlqAfterMaxRetries":true}`)
+	from.Configure(t, queue, `{"leaseTime":3600,"retryLimit":1,"retryDelay":0,"deadLetterQueue":true,"dlqAfterMaxRetries":true}`)
 	payloads := []string{noise(5000), repetitive(50_000), `{"n":1}`, `{"n":2}`}
 	pushed := items(queue, "p", "m", payloads...)
 	for _, segment := range [][]harness.Item{pushed[:1], pushed[1:2], pushed[2:]} {

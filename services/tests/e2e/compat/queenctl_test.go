@@ -110,6 +110,7 @@ const script = `0 version
 0 kv delete carts k --yes
 4 kv get carts k
 0 timer set reminders k 1 --in 1d
+0 timer set reminders other 1 --in 1d
 0 timer list reminders
 0 timer cancel reminders k --yes
 4 timer get reminders k

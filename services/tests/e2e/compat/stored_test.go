@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +18,7 @@ import (
 
 // options differ from the defaults wherever that does not hide or delete a message.
 const options = `{"leaseTime":3600,"retryLimit":7,"deadLetterQueue":true,"dlqAfterMaxRetries":true,"dedupWindowSeconds":7200,
-	"retentionEnabled":true,"retentionSeconds":86400,"completedRetentionSeconds":43200,"priority":3,"ttl":900,"maxSize":5000,"retryDelay":250}`
+	"retentionEnabled":true,"retentionSeconds":86400,"completedRetentionSeconds":43200,"priority":3,"maxSize":5000,"retryDelay":250}`
 
 const oneDayMs = 86_400_000
 
@@ -134,6 +135,19 @@ func valueBreaks(path string, before, after any) []string {
 	return breaks
 }
 
+// unconverted drops the breaks that generation 9 has made on purpose: it has other built-in defaults, and has removed
+// or zeroed the options that had no effect. Before generation 6, no delay or size had any.
+func unconverted(released version, breaks []string) []string {
+	converted := `\.(ttl|retryDelayActive|maxSizeActive) is gone$|\.retryDelay has changed from 1000 to 0$|\.effective\.retry(Delay|DelayActive|Backoff) `
+	if released.generation < 6 {
+		converted += `|\.(retryDelay|maxSize) has changed from \d+ to 0$`
+	}
+	if released.generation >= 9 {
+		return breaks
+	}
+	return slices.DeleteFunc(breaks, regexp.MustCompile(converted).MatchString)
+}
+
 // clockMembers change as time passes, so only their presence is compared.
 var clockMembers = []string{"timeLagSeconds"}
 
@@ -159,7 +173,9 @@ func TestStoredDataOpensAfterTheUpgrade(t *testing.T) {
 		old.Terminate(t)
 
 		b := current.StartBroker(t, db)
-		t.Run("views", func(t *testing.T) { requireCompatible(t, valueBreaks("", before, s.views(t, b))) })
+		t.Run("views", func(t *testing.T) {
+			requireCompatible(t, unconverted(released, valueBreaks("", before, s.views(t, b))))
+		})
 		t.Run("segments", func(t *testing.T) { s.requireMessages(t, b) })
 		t.Run("cursors", func(t *testing.T) { requireCursors(t, b) })
 		t.Run("lease", func(t *testing.T) {

@@ -30,7 +30,7 @@ var callsQueen = regexp.MustCompile(`(?m)curl |^queenctl `)
 func TestExamplesReturnTheResponsesShown(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "bash", "curl", "jq")
-	url := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1}).URL
+	url := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1, Env: []string{harness.BuiltInDefaults}}).URL
 	dir := t.TempDir()
 	compared := 0
 	for _, page := range writtenPages(t) {

@@ -1,7 +1,6 @@
 package scenarios
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -184,29 +183,40 @@ func (a *goAdapter) handle(ctx context.Context, messages []*client.Message) erro
 	defer a.inboxes.Delete(call.ID)
 	a.write(call)
 	var tx pgx.Tx
-	for last := messages[len(messages)-1]; ; {
+	for {
 		var s step
 		select {
 		case s = <-inbox:
 		case <-ctx.Done():
 			a.write(event{ID: call.ID, Kind: "cancelled", Result: describe(context.Cause(ctx), "")})
+			if string(messages[0].Data) == quits {
+				return nil
+			}
 			return context.Cause(ctx)
 		}
 		var result string
+		var err error
+		last := messages[len(messages)-1-s.Back]
 		switch s.Op {
 		case opForward:
 			result = a.forward(s.Queue, last)
 		case opTransaction:
 			result = a.transact(ctx, s, last)
 		case opBegin:
-			connection, err := pgx.Connect(ctx, a.Database)
-			if err == nil {
-				defer connection.Close(ctx) //nolint:gocritic // A call begins one transaction.
-				tx, err = a.begin(ctx, connection, s.Queue, last)
+			if tx == nil {
+				connection, err := pgx.Connect(ctx, a.Database)
+				if err != nil {
+					return err
+				}
+				defer connection.Close(ctx) //nolint:gocritic // A call has one connection.
+				if tx, err = connection.Begin(ctx); err != nil {
+					return err
+				}
 			}
-			result = describe(err, "begun")
+			result = describe(a.begin(ctx, tx, s.Queue, last), "begun")
 		case opCommit:
-			result = describe(tx.Commit(ctx), "committed")
+			_, err = tx.Exec(ctx, cmp.Or(s.SQL, "COMMIT"))
+			result = describe(err, "committed")
 		default:
 			return end(s)
 		}
@@ -232,10 +242,8 @@ func end(s step) error {
 func (a *goAdapter) forward(queue string, m *client.Message) string {
 	a.push(client.Outgoing{Queue: queue, Payload: m.Data})
 	var value any
-	decoder := json.NewDecoder(bytes.NewReader(m.Data))
-	decoder.UseNumber()
-	if err := decoder.Decode(&value); err != nil {
-		return err.Error()
+	if err := m.Decode(&value); err != nil {
+		return invalid
 	}
 	return a.push(client.Outgoing{Queue: queue, Payload: value})
 }
@@ -251,13 +259,12 @@ func (a *goAdapter) transact(ctx context.Context, s step, m *client.Message) str
 	return describe(err, "committed")
 }
 
-func (a *goAdapter) begin(ctx context.Context, connection *pgx.Conn, queue string, m *client.Message) (pgx.Tx, error) {
-	tx, err := connection.Begin(ctx)
-	if err != nil {
-		return nil, err
+func (a *goAdapter) begin(ctx context.Context, tx pgx.Tx, queue string, m *client.Message) error {
+	if _, err := tx.Exec(ctx, "BEGIN; SAVEPOINT begun"); err != nil {
+		return err
 	}
 	ackErr := a.client.AckTx(ctx, client.Pgx(tx), m)
 	_, insertErr := tx.Exec(ctx, `INSERT INTO effects (payload) VALUES ($1)`, string(m.Data))
 	_, sendErr := a.client.SendTx(ctx, client.Pgx(tx), client.Outgoing{Queue: queue, Payload: m.Data})
-	return tx, errors.Join(ackErr, insertErr, sendErr)
+	return errors.Join(ackErr, insertErr, sendErr)
 }

@@ -136,6 +136,16 @@ func handlerTimeout(stubborn bool) func(*run) {
 	}
 }
 
+func returnAfterTimeout(r *run) {
+	r.configure(`{"retryLimit":0,"onExhausted":"halt"}`)
+	r.fillWith(json.RawMessage(quits))
+	r.start(func(c *call) step {
+		c.until(nil)
+		return complete(c)
+	}, consumer{TimeoutMs: 500})
+	require.Contains(r.t, r.awaitStuck("halted", 1).LastError, "timed out")
+}
+
 func invalidPayload(batch bool, handled string) func(*run) {
 	return func(r *run) {
 		r.fillWith(0, 1, "two", 3, 4)
@@ -384,7 +394,7 @@ func oddNames(r *run) {
 	}
 }
 
-// An SDK may refuse to send a number that it has decoded, but must not send another.
+// An integer survives being decoded and pushed again. An SDK may refuse a float that it cannot hold, but must not send another.
 func largeNumbers(r *run) {
 	texts := []string{`{"id":9007199254740993}`, `[-12345678901234567890123]`, strings.Repeat("7", 5000), `1e+400`, `9007199254740991`}
 	for _, text := range texts {
@@ -397,7 +407,7 @@ func largeNumbers(r *run) {
 	}, consumer{})
 	for i, text := range texts {
 		want := []string{text, text}
-		if result := next(r, results); result == invalid && i < len(texts)-1 {
+		if result := next(r, results); result == invalid && text == `1e+400` {
 			want = want[:1]
 		} else {
 			require.Equal(r.t, "queued", result)

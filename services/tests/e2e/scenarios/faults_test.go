@@ -1,6 +1,8 @@
 package scenarios
 
 import (
+	"context"
+	"fmt"
 	"strconv"
 	"strings"
 	"sync"
@@ -221,15 +223,20 @@ func crashBlamesOneMessage(r *run) {
 	require.Contains(r.t, dead[0].ErrorMessage, "maxDeliveries (2) reached")
 }
 
+// application lets the next adapters use SQL. It returns a connection of their role, and a queue for their output.
+func (r *run) application() (connection *pgx.Conn, out string) {
+	r.database = r.DB.Application(r.t, harness.Tenant()).URL()
+	connection, err := pgx.Connect(r.t.Context(), r.database)
+	require.NoError(r.t, err)
+	r.t.Cleanup(func() { _ = connection.Close(context.Background()) })
+	r.ok(connection.Exec(r.t.Context(), `CREATE TABLE effects (id SERIAL, payload TEXT)`))
+	r.Configure(r.t, r.queue+"-out", `{}`)
+	return connection, r.queue + "-out"
+}
+
 // The first call for message 1 crashes before its commit and that for 2 after it. Those for 3 and 4 fail instead.
 func ackTx(r *run) {
-	r.database = r.DB.Application(r.t, harness.Tenant()).URL()
-	application, err := pgx.Connect(r.t.Context(), r.database)
-	require.NoError(r.t, err)
-	defer func() { _ = application.Close(r.t.Context()) }()
-	r.ok(application.Exec(r.t.Context(), `CREATE TABLE effects (id SERIAL, payload TEXT)`))
-	out := r.queue + "-out"
-	r.Configure(r.t, out, `{}`)
+	application, out := r.application()
 	r.fill(6, "p")
 
 	handle := func(c *call) step {
@@ -263,31 +270,49 @@ func ackTx(r *run) {
 	require.NotContains(r.t, w.log.String(), notCommitted)
 }
 
-const notCommitted = "its SQL transaction had not committed"
+const notCommitted = "own ack has not committed"
 
-// In "failing", the consumer's ack of the committed message arrives while the lease lasts. In "p" the lease has ended.
-// In "forgets", a handler's ack follows the first rollback, and the consumer's the second.
+// The first call for message 1 of each partition returns without a commit, in the way that the partition's name says.
 func forgottenCommit(r *run) {
-	r.database = r.DB.Application(r.t, harness.Tenant()).URL()
-	application, err := pgx.Connect(r.t.Context(), r.database)
-	require.NoError(r.t, err)
-	defer func() { _ = application.Close(r.t.Context()) }()
-	r.ok(application.Exec(r.t.Context(), `CREATE TABLE IF NOT EXISTS effects (id SERIAL, payload TEXT)`))
-	r.fill(2, "p", "failing")
-	r.fill(4, "forgets")
-
-	w := r.start(func(c *call) step {
-		if c.Partition == "failing" && c.Offset == 1 {
-			return step{Op: opGiveUp}
+	application, out := r.application()
+	taken := []message{{Partition: "p", TransactionID: "taken", Text: "0"}}
+	r.ok(r.admin.Push(r.t.Context(), client.Outgoing{Queue: out, Partition: "p", TransactionID: "taken", Payload: 0}))
+	ends := map[string]string{"rollback": "ROLLBACK", "savepoint": "ROLLBACK TO SAVEPOINT begun; COMMIT", "later": "ROLLBACK", "latersavepoint": "ROLLBACK TO SAVEPOINT begun"}
+	for _, batch := range []bool{false, true} {
+		ways := []string{"forgotten", "rollback", "savepoint", "duplicate", "later", "latersavepoint"}
+		for i := range ways {
+			ways[i] += fmt.Sprint("-", batch)
 		}
-		assert.Equal(r.t, "begun", c.do(step{Op: opBegin, Queue: r.queue + "-out"}))
-		if c.Partition != "forgets" || c.Offset%2 == 0 {
-			assert.Equal(r.t, "committed", c.do(step{Op: opCommit}))
-		}
-		return complete(c)
-	}, consumer{})
-	r.awaitCommitted(1, "p", "failing")
-	r.awaitCommitted(3, "forgets")
-	w.stop()
-	require.Equal(r.t, 2, strings.Count(w.log.String(), notCommitted))
+		r.fill(3, ways...)
+		var failed sync.Map
+		w := r.start(func(c *call) step {
+			way, _, _ := strings.Cut(c.Partition, "-")
+			if _, again := failed.Load(c.Partition); again || c.Offset == 0 && !batch {
+				assert.Equal(r.t, "begun committed", c.do(step{Op: opBegin, Queue: out})+" "+c.do(step{Op: opCommit}))
+				return complete(c)
+			}
+			failed.Store(c.Partition, true)
+			if way == "duplicate" {
+				assert.NotEqual(r.t, "committed", c.do(step{Op: opTransaction, Queue: out, Items: taken}))
+				return complete(c)
+			}
+			// These go on with the next message of their batch, whose ack would complete the one that was rolled back.
+			goesOn := batch && strings.HasPrefix(way, "later")
+			assert.Equal(r.t, "begun", c.do(step{Op: opBegin, Queue: out, Back: map[bool]int{true: 1}[goesOn]}))
+			if ends[way] != "" {
+				assert.Equal(r.t, "committed", c.do(step{Op: opCommit, SQL: ends[way]}))
+			}
+			if goesOn {
+				assert.Contains(r.t, c.do(step{Op: opBegin, Queue: out}), notCommitted)
+			}
+			return complete(c)
+		}, consumer{BackoffMs: 1, Batch: batch})
+		r.awaitCommitted(2, ways...)
+		w.stop()
+		require.GreaterOrEqual(r.t, strings.Count(w.log.String(), notCommitted), len(ways))
+		var effects string
+		require.NoError(r.t, application.QueryRow(r.t.Context(),
+			`WITH d AS (DELETE FROM effects RETURNING payload) SELECT string_agg(payload, '' ORDER BY payload) FROM d`).Scan(&effects))
+		require.Equal(r.t, "000000111111222222", effects)
+	}
 }

@@ -36,6 +36,9 @@ type step struct {
 	DelayMs int       `json:"delayMs,omitempty"`
 	Queue   string    `json:"queue,omitempty"`
 	Items   []message `json:"items,omitempty"`
+	SQL     string    `json:"sql,omitempty"`
+	// Back selects the message that many before the last of the call.
+	Back int `json:"back"`
 }
 
 // These steps end a call.
@@ -58,8 +61,9 @@ const (
 	// namespace Queue. Its result is "committed" or "response lost".
 	opTransaction = "transaction"
 	// opBegin opens an SQL transaction that acknowledges the message, inserts its text into the table effects, and
-	// sends it to Queue. A next step other than opCommit rolls it back.
-	opBegin  = "begin"
+	// sends it to Queue. All that follows the savepoint "begun". The end of the call rolls it back.
+	opBegin = "begin"
+	// opCommit runs SQL in it, by default COMMIT.
 	opCommit = "commit"
 )
 
@@ -70,6 +74,9 @@ const (
 	leaseLost      = "lease lost"
 	timedOut       = "timed out"
 )
+
+// quits is a payload whose handler returns after its cancellation, instead of failing.
+const quits = `"quits"`
 
 // event is "ready", a new "call" with its messages, the "result" of a step, or the reason why a call is "cancelled".
 type event struct {

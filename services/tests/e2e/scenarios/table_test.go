@@ -44,6 +44,7 @@ func scenarios() []scenario {
 		{"a purge", nil, endedLease(func(r *run) { r.ok(r.admin.Purge(r.t.Context(), r.queue, client.PurgeOptions{Partition: "a"})) })},
 		{"a skip of a hung message", nil, skipHungMessage},
 		{"a timeout", nil, handlerTimeout(false)},
+		{"a handler that returns because of its timeout", nil, returnAfterTimeout},
 		{"a timeout that is ignored", nil, handlerTimeout(true)},
 
 		{"an error is retried", nil, result(false, step{Op: opFail, Error: failure}, 1, "0 1 2 2 3 4", "")},
@@ -75,6 +76,9 @@ func scenarios() []scenario {
 		{"a lost response to a transaction without a push", nil, lostCommitResponse(3600, nil, outcomeUnknown)},
 
 		{"ackTx with crashes and errors before and after the commit", withSweeper, ackTx},
-		{"ackTx without a commit is logged", withSweeper, forgottenCommit},
+		{"a handler that returns without its commit fails", withSweeper, forgottenCommit},
+		{"a batch fails after its own acks in transactions", nil, failureAfterOwnAcks(false)},
+		{"a batch fails after its own acks in SQL", withSweeper, failureAfterOwnAcks(true)},
+		{"a batch fails before its own ack commits", withSweeper, failureBeforeOwnAck},
 	}
 }

@@ -82,14 +82,14 @@ func TestConfigureMergesAndReplaces(t *testing.T) {
 	a, ctx := administer(t), t.Context()
 	_, err := a.ConfigureQueue(ctx, a.queue, client.QueueOptions{LeaseTime: new(45 * time.Second), RetryDelay: new(250 * time.Millisecond), Task: new("mail")})
 	require.NoError(t, err)
-	merged, err := a.ConfigureQueue(ctx, a.queue, client.QueueOptions{RetryLimit: new(0), Priority: new(2), Reset: []string{"retryDelay"}})
+	merged, err := a.ConfigureQueue(ctx, a.queue, client.QueueOptions{RetryLimit: new(0), Retention: new(time.Hour), Reset: []string{"retryDelay"}})
 	require.NoError(t, err)
 	assert.Equal(t, 45*time.Second, *merged.Options.LeaseTime)
 	assert.Equal(t, 0, *merged.Options.RetryLimit)
-	assert.Equal(t, time.Second, *merged.Options.RetryDelay)
+	assert.Zero(t, *merged.Options.RetryDelay)
 	assert.Equal(t, "mail", merged.Task)
 	require.Len(t, merged.Warnings, 1)
-	assert.Equal(t, "priority", merged.Warnings[0].Option)
+	assert.Equal(t, "retentionSeconds", merged.Warnings[0].Option)
 
 	_, err = a.ReplaceQueueOptions(ctx, a.queue, client.QueueOptions{MaxSize: new(7)})
 	require.NoError(t, err)
@@ -113,7 +113,7 @@ func TestConfigureMergesAndReplaces(t *testing.T) {
 
 func TestQueueOptionsHaveEveryOptionOfTheBroker(t *testing.T) {
 	a := administer(t)
-	_, err := a.ConfigureQueue(t.Context(), a.queue, client.QueueOptions{MaxSize: new(5), MaxSizeActive: new(false)})
+	_, err := a.ConfigureQueue(t.Context(), a.queue, client.QueueOptions{RetryDelay: new(time.Duration(0))})
 	require.NoError(t, err)
 	queue, err := a.Queue(t.Context(), a.queue)
 	require.NoError(t, err)

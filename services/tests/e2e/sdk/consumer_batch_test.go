@@ -2,6 +2,7 @@ package sdk
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,11 +31,17 @@ func TestBatchHandlersResultBlamesOneMessage(t *testing.T) {
 		"a panic":                 {func(call) error { panic("bug") }, "01234 0 1 2 2 34", "panic: bug"},
 		"its own ack":             {func(c call) error { return c.commit(4) }, "01234", ""},
 		"an error after its own ack of a part": {func(c call) error {
-			if c.at > 0 {
-				_ = c.commit(c.at - 1)
+			for i := range c.at {
+				_ = c.commit(i)
 			}
 			return errDown
 		}, "01234 2 2 34", "bank"},
+		"FailAt before its own ack": {func(c call) error {
+			return errors.Join(c.commit(3), client.FailAt(c.at, errDown))
+		}, "01234 4", "bank"},
+		"FailAt for several messages": {func(c call) error {
+			return errors.Join(client.FailAt(c.at+1, errDown), client.FailAt(c.at, errDown))
+		}, "01234 0 1 2 2 34", "bank"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -35,7 +35,7 @@ func TestReplayReachesEveryGroupOnceUnlessItNamesAnotherQueue(t *testing.T) {
 	q.awaitCommitted(0, "p")
 
 	id := q.deadLetters()[0].ID
-	q.ok(q.c.ReplayDeadLetter(t.Context(), id, client.ReplayOptions{}))
+	q.ok(q.c.ReplayDeadLetter(t.Context(), id, client.ReplayOptions{AllGroups: true}))
 	_, err := q.c.ReplayDeadLetter(t.Context(), id, client.ReplayOptions{})
 	require.ErrorIs(t, err, client.ErrNotFound)
 	require.Equal(t, message.Headers, fromHandler(t, others).Headers)
@@ -93,7 +93,7 @@ func TestRedriveReplaysTheMatchesOnceAndInOrder(t *testing.T) {
 	results := make(chan error)
 	for range 2 {
 		go func() {
-			_, err := q.c.Redrive(t.Context(), filter, client.RedriveOptions{})
+			_, err := q.c.Redrive(t.Context(), filter, client.RedriveOptions{AllGroups: true})
 			results <- err
 		}()
 	}

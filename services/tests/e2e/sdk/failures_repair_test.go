@@ -2,6 +2,7 @@ package sdk
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -11,9 +12,9 @@ import (
 
 func TestTheRecommendedDefaultsWaitOutAFailureUntilAResume(t *testing.T) {
 	t.Parallel()
-	q := consumedOn(t, harness.StartOne(t))
+	q := consumedOn(t, harness.StartOne(t, harness.BuiltInDefaults))
 	options := client.RecommendedQueueOptions()
-	*options.RetryDelay *= 100 // so that only the resume ends the wait
+	options.RetryDelay = new(200 * time.Second) // so that only the resume ends the wait
 	q.ok(q.c.SetQueueDefaults(t.Context(), options))
 	stored, err := q.c.QueueDefaults(t.Context())
 	require.NoError(t, err)
@@ -45,7 +46,7 @@ func TestEachReplayCallCanReachOnlyTheGroupThatFailed(t *testing.T) {
 		func(d client.DeadLetter) {
 			q.ok(q.c.ReplayDeadLetter(ctx, d.ID, client.ReplayOptions{OnlyGroup: true}))
 		},
-		func(d client.DeadLetter) { q.ok(q.c.ReplayMessageToGroup(ctx, d.PartitionID, d.TransactionID)) },
+		func(d client.DeadLetter) { q.ok(q.c.ReplayMessage(ctx, d.PartitionID, d.TransactionID)) },
 		func(client.DeadLetter) {
 			q.ok(q.c.Redrive(ctx, client.DeadLetterFilter{Queue: q.queue}, client.RedriveOptions{OnlyGroup: true}))
 		},

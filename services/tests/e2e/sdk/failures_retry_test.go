@@ -108,10 +108,10 @@ func TestLateAckCannotPassAWaitingMessage(t *testing.T) {
 	require.EqualValues(t, 2, q.pending())
 }
 
-func TestActiveDefaultDelayEndsAfterASecond(t *testing.T) {
+func TestADelayOfASecondApplies(t *testing.T) {
 	t.Parallel()
 	q := newConsumed(t)
-	q.ok(q.c.ConfigureQueue(t.Context(), q.queue, client.QueueOptions{RetryDelayActive: new(true)}))
+	q.ok(q.c.ConfigureQueue(t.Context(), q.queue, client.QueueOptions{RetryDelay: new(time.Second)}))
 	q.fill(1, "p")
 	calls := make(chan time.Time, 4)
 	q.start(client.ConsumerConfig{}, func(context.Context, *client.Delivery[int], int) error {

@@ -109,7 +109,7 @@ func TestFetchReturnsRecordsAndTheErrorOfEachEntry(t *testing.T) {
 	require.NotZero(t, record.CreatedAt)
 	require.Equal(t, &client.Record{
 		ID: pushed[0].MessageID, Queue: r.queue, Partition: "Default", TransactionID: "one", Data: json.RawMessage(payload),
-		Headers: map[string]string{"k": "v"}, CreatedAt: record.CreatedAt,
+		Headers: map[string]string{"k": "v"}, CreatedAt: record.CreatedAt, PartitionID: pushed[0].PartitionID,
 	}, record)
 	require.NoError(t, results[0].Err)
 	require.EqualValues(t, 1, results[1].HighWatermark)

@@ -178,7 +178,7 @@ func TestAnAdoptedFIFOQueueKeepsItsOrderAndOptions(t *testing.T) {
 	const options = `SELECT ROW(retry_limit, retention_enabled, retention_seconds, completed_retention_seconds)::text FROM queen.queues WHERE name = $1`
 
 	q = s.api.create(t, q.name, attrs{"FifoQueue": "true", "VisibilityTimeout": "3600"})
-	require.Equal(t, "(7,t,0,60)", harness.Value[string](t, s.DB, options, q.name), "only what every group has read is deleted")
+	require.Equal(t, "(7,f,0,0)", harness.Value[string](t, s.DB, options, q.name), "it keeps its history")
 	q.sendGroup(t, "g", "3")
 	first := q.await(t, 1)
 	require.Empty(t, q.receive(t, 10))

@@ -2,11 +2,14 @@ package sqs_test
 
 import (
 	"fmt"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/tests/internal/harness"
@@ -146,6 +149,84 @@ func TestAQueueHasTheRetentionThatItReports(t *testing.T) {
 	}
 }
 
+// sendLater leaves a message on its way to a queue, in a stack without a sweeper.
+func (s *stack) sendLater(t *testing.T, queue, way string) {
+	t.Helper()
+	switch way {
+	case "delayed":
+		require.Equal(t, http.StatusCreated, s.Post(t, "/api/v1/push", `{"items":[{"queue":"`+queue+`","payload":1,"delayMs":60000}]}`).Status)
+	case "staged":
+		application, err := pgx.Connect(t.Context(), s.DB.Application(t, harness.Tenant()).URL())
+		require.NoError(t, err)
+		defer application.Close(t.Context())
+		_, err = application.Exec(t.Context(), `SELECT queen.send($1, '1')`, queue)
+		require.NoError(t, err)
+	case "timer":
+		s.operate(t, "/api/v1/timers", `{"operations":[{"op":"schedule","queue":"`+queue+`","timerKey":"k","txn":"k","delayMs":60000,"payload":"MQ=="}]}`)
+	case "schedule":
+		require.Equal(t, http.StatusOK, s.Put(t, "/api/v1/schedules/"+queue+"/k", `{"everyMs":86400000,"payload":1}`).Status)
+	}
+}
+
+func TestAQueueWithMessagesOnTheirWayIsNativeFirst(t *testing.T) {
+	t.Parallel()
+	s := start(t, options{Setup: harness.Setup{Env: []string{"QUEEN_KV_REQUIRE_GRANT=false"}}})
+	options := func(queue string) any { return s.Get(t, "/api/v1/resources/queues/"+queue).Object(t)["options"] }
+	s.PushEach(t, "pushed", "p", 1)
+	want := options("pushed").(map[string]any)
+	for _, way := range []string{"delayed", "staged", "timer", "schedule"} {
+		s.sendLater(t, way, way)
+		s.api.create(t, way, attrs{"MessageRetentionPeriod": "60"})
+		want["namespace"] = way
+		require.Equal(t, want, options(way))
+	}
+}
+
+func TestAdoptionGivesARetentionOnlyToAnUnusedQueue(t *testing.T) {
+	t.Parallel()
+	s := start(t, options{Setup: harness.Setup{Env: []string{"QUEEN_KV_REQUIRE_GRANT=false"}}})
+	for _, use := range []string{"messages", "group", "label", "delayed", "staged", "timer", "schedule", "none"} {
+		name := uniqueName()
+		s.Configure(t, name, `{"onExhausted":"halt","namespace":"`+name+`"}`)
+		want := s.Get(t, "/api/v1/resources/queues/"+name).Object(t)["options"].(map[string]any)
+		switch use {
+		case "messages":
+			s.PushEach(t, name, "p", 1)
+		case "group":
+			s.Pop(t, name, "consumerGroup=audit").RequireEmpty(t)
+		case "label":
+			s.Get(t, "/api/v1/pop?consumerGroup=audit&namespace="+name)
+		case "none":
+			want["retentionEnabled"], want["completedRetentionSeconds"], want["partitionIdleSeconds"] = true, 60.0, 900.0
+		default:
+			s.sendLater(t, name, use)
+		}
+		q := s.api.create(t, name, attrs{"MessageRetentionPeriod": "60"})
+		require.Equal(t, want, s.Get(t, "/api/v1/resources/queues/"+name).Object(t)["options"], use)
+		q.sendWith(t, sqs.SendMessageInput{MessageBody: new("m")})
+		s.Post(t, "/api/v1/stats/refresh", `{}`)
+		require.Equal(t, use != "none", strings.Contains(s.queueFindings(t, q), "only grows"), use)
+	}
+}
+
+func TestThePeriodOfAnAdoptedQueueDeletesNoHistory(t *testing.T) {
+	t.Parallel()
+	s := start(t, options{})
+	harness.StartMaintainer(t, s.DB)
+	name := uniqueName()
+	s.PushEach(t, name, "p", 2)
+	q, made := s.api.create(t, name, attrs{"MessageRetentionPeriod": "60"}), s.api.create(t, uniqueName(), attrs{"MessageRetentionPeriod": "60"})
+	q.await(t, 2)
+	s.backdateWithQueue(t, q, time.Hour)
+	harness.Eventually(t, time.Minute, "the period ends for SQS consumers", func() bool { return q.counts(t) == counts{} })
+	for range 2 { // the second deletion proves a whole later cycle of the maintainer
+		made.sendWith(t, sqs.SendMessageInput{MessageBody: new("m")})
+		s.backdateWithQueue(t, made, time.Hour)
+		s.awaitSegments(t, made, 0)
+	}
+	require.Len(t, s.Pop(t, name, "consumerGroup=audit").Messages, 2)
+}
+
 func TestAdoptionDeletesNothingThatANativeGroupHasNotRead(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{})
@@ -169,7 +250,9 @@ func TestAdoptionDeletesNothingThatANativeGroupHasNotRead(t *testing.T) {
 			require.Equal(t, []string{"young"}, bodiesOf(q.await(t, 1)))
 			require.Equal(t, counts{inFlight: 1}, q.counts(t))
 			require.Len(t, s.readNatively(t, q, 4).Messages, 4)
-			s.awaitSegments(t, q, 1)
+			if native != `{}` { // the other keeps its history
+				s.awaitSegments(t, q, 1)
+			}
 		})
 	}
 }

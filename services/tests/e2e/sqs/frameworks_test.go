@@ -21,7 +21,7 @@ func TestAttributesReadBackAsTerraformSentThem(t *testing.T) {
 		"FifoQueue": "true", "ContentBasedDeduplication": "true", "DeduplicationScope": "messageGroup", "FifoThroughputLimit": "perMessageGroupId",
 		"DelaySeconds": "90", "MaximumMessageSize": "262144", "MessageRetentionPeriod": "86400", "ReceiveMessageWaitTimeSeconds": "10",
 		"KmsMasterKeyId": "alias/aws/sqs", "KmsDataKeyReusePeriodSeconds": "600", "RedriveAllowPolicy": `{"redrivePermission": "allowAll"}`,
-		"Policy": `{"Version": "2012-10-17", "Statement": [{"Effect": "Deny", "Principal": "*", "Action": "sqs:*"}]}`,
+		"Policy": `{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": "*", "Action": "sqs:*"}]}`,
 	})
 	q := c.fifo(t, want)
 	c.create(t, q.name, want)

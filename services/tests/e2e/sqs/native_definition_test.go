@@ -62,6 +62,42 @@ func TestExportAndApplyCopyTheAttributesAndTags(t *testing.T) {
 	require.Contains(t, to.queenctl(t, 1, "name: q\nsqs: {attributes: {VisibilityTimout: 1}}", "apply -f -"), "VisibilityTimeout")
 }
 
+func TestAnOmittedAttributeEndsNoProtection(t *testing.T) {
+	t.Parallel()
+	s := shared(t)
+	protections := merged(redriveTo(s.api.fifo(t, nil), 3), attrs{
+		"MessageRetentionPeriod": "1209600", "RedriveAllowPolicy": `{"redrivePermission":"denyAll"}`,
+		"DelaySeconds": "5", "ContentBasedDeduplication": "true", "DeduplicationScope": "messageGroup",
+	})
+	for way, define := range map[string]func(q queue, attributes params){
+		"apply": func(q queue, attributes params) {
+			document := toJSON(t, params{"name": q.name, "sqs": params{"attributes": attributes}})
+			s.queenctl(t, 0, document, "apply -f -")
+			require.Equal(t, "Queue "+q.name+" unchanged\n", s.queenctl(t, 0, document, "apply -f - --dry-run -o table"))
+		},
+		"put": func(q queue, attributes params) {
+			require.Equal(t, http.StatusOK, s.Put(t, "/api/v1/resources/queues/"+q.name+"/sqs", toJSON(t, params{"attributes": attributes})).Status)
+		},
+	} {
+		q := s.api.create(t, uniqueName()+".fifo", attrs{"FifoQueue": "true"})
+		plain, exported := q.settable(t), s.queenctl(t, 0, "", "queue export "+q.name)
+		for _, empty := range []any{nil, ""} {
+			q.set(t, protections)
+			define(q, params{"VisibilityTimeout": 60})
+			require.Equal(t, merged(merged(plain, protections), attrs{"VisibilityTimeout": "60"}), q.settable(t), way)
+			reset := params{}
+			for name := range protections {
+				reset[name] = empty
+			}
+			define(q, reset)
+			require.Equal(t, plain, q.settable(t), way)
+		}
+		q.set(t, protections)
+		s.queenctl(t, 0, exported, "apply -f -")
+		require.Equal(t, plain, q.settable(t), "an export names the defaults that an omission would not restore")
+	}
+}
+
 func TestApplyKnowsTheDefaultOfEveryAttribute(t *testing.T) {
 	t.Parallel()
 	s := shared(t)

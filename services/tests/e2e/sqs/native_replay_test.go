@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/stretchr/testify/require"
 )
 
@@ -33,6 +34,20 @@ func TestSQSConsumersDoNotGetAReplayForANativeGroup(t *testing.T) {
 		require.Equal(t, counts{}, q.counts(t))
 		require.Len(t, s.Pop(t, q.name, "consumerGroup=native&batch=10&wait=true").Messages, 2)
 	}
+}
+
+func TestNativeGroupsDoNotGetWhatAMoveTaskReturns(t *testing.T) {
+	t.Parallel()
+	s := start(t, options{})
+	dead, bodies := s.api.standard(t, nil), numbered("", 20)
+	source := dead.newSource(t, bodies...)
+	dead.startMove(t, sqs.StartMessageMoveTaskInput{})
+	dead.awaitMove(t, "COMPLETED")
+	require.ElementsMatch(t, bodies, bodiesOf(source.receiveAll(t)))
+	native := s.Pop(t, source.name, "consumerGroup=native&subscriptionMode=all&batch=100&partitions=100&wait=true")
+	require.Len(t, native.Messages, len(bodies))
+	s.AckOK(t, "native", native.Acks("completed")...)
+	require.Empty(t, s.Pop(t, source.name, "consumerGroup=native").Messages)
 }
 
 func TestAnSQSQueueGetsTheDefaultsBelowItsAttributes(t *testing.T) {

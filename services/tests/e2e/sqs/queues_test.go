@@ -195,6 +195,12 @@ func TestInvalidQueueAttributesChangeNothing(t *testing.T) {
 		}
 		reject(standard, "InvalidAttributeName", attrs{"Color": "red"}, attrs{"QueueArn": standard.arn}, attrs{"ApproximateNumberOfMessages": "1"},
 			attrs{"FifoQueue": "true"}, attrs{"ContentBasedDeduplication": "true"}, attrs{"DeduplicationScope": "queue"})
+		for _, restricts := range []string{
+			`{"Statement":[{"Effect":"Allow"},{"Effect":"Deny","Action":"sqs:SendMessage"}]}`, `{"Statement":{"Effect":"Deny"}}`, `{"statement":{"Effect":"Deny"}}`,
+			`{"Statement":{"Effect":"Allow","Condition":{"Bool":{"aws:SecureTransport":"true"}}}}`, `{"Statement":{"Effect":"Allow","NotAction":"sqs:PurgeQueue"}}`,
+		} {
+			reject(standard, "InvalidAttributeValue", attrs{"Policy": restricts})
+		}
 		reject(standard, "InvalidAttributeValue", attrs{"Policy": "{"}, attrs{"VisibilityTimeout": ""}, attrs{"SqsManagedSseEnabled": "perhaps"},
 			attrs{"SqsManagedSseEnabled": "true", "KmsMasterKeyId": "alias/key"})
 		reject(fifo, "InvalidAttributeValue", attrs{"FifoQueue": "false"}, attrs{"ContentBasedDeduplication": "perhaps"},

@@ -67,7 +67,7 @@ func TestPutReplacesAllMembersAndAcceptsTheBodyOfARead(t *testing.T) {
 	}
 	text, err := json.Marshal(got)
 	require.NoError(t, err)
-	require.JSONEq(t, `{"group":"hook","created":false,"headers":[],"subscriptionMode":"new","timeoutMs":30000,"concurrency":16,
+	require.JSONEq(t, `{"group":"hook","created":false,"headers":[],"subscriptionMode":"all","timeoutMs":30000,"concurrency":16,
 		"ratePerSecond":null,"filter":null,"retryLimit":30,"retryDelay":5000,"retryBackoff":2,"retryMaxDelay":3600000,"onExhausted":"halt",
 		"oldSecretExpiresAt":null,"inFlight":0,"throttled":false,"haltedPartitions":0,"lastSuccessAt":null,"lastError":null,"recentErrors":[]}`, string(text))
 }

@@ -83,7 +83,7 @@ func TestEveryMessageArrivesOnceAndInOrder(t *testing.T) {
 
 func TestSubscriptionModeDecidesTheFirstMessage(t *testing.T) {
 	t.Parallel()
-	for members, want := range map[string][]string{``: {"2/1"}, `"subscriptionMode":"all"`: {"0/1", "1/1", "2/1"}} {
+	for members, want := range map[string][]string{`"subscriptionMode":"new"`: {"2/1"}, `"subscriptionMode":"all"`: {"0/1", "1/1", "2/1"}} {
 		t.Run(members, func(t *testing.T) {
 			t.Parallel()
 			h := prepareHook(t, harness.Shared(t).Client, uuid.NewString(), nil)
@@ -101,7 +101,7 @@ func TestWebhookContinuesAnExistingGroup(t *testing.T) {
 	h := prepareHook(t, b.Client, uuid.NewString(), nil)
 	h.fill(t, 1, 3)
 	leased := b.PopPartition(t, h.queue, "p0", "subscriptionMode=all&batch=1&consumerGroup="+group)
-	h.put(t, "")
+	h.put(t, `"subscriptionMode":"new"`) // a pop of one partition has not said where the others start
 	h.requireOnly(t, 0)
 	b.AckOK(t, group, leased.Acks("completed")...)
 	h.requireAttempts(t, "1/1", "2/1")

@@ -181,7 +181,7 @@ func TestRecreatedWebhookStartsAnew(t *testing.T) {
 	old.awaitState(t, "paused")
 	requireOK(t, old.client.Delete(t, old.path))
 	h := prepareHook(t, old.client, old.queue, nil)
-	h.put(t, "")
+	h.put(t, `"subscriptionMode":"new"`)
 	h.fill(t, 1, 1)
 	h.requireAttempts(t, "2/1")
 	require.Nil(t, h.status(t).LastError)

@@ -103,6 +103,7 @@ func (s *suite) startShared(setup Setup) (*Broker, error) {
 	if err := db.encrypt(ctx, Setup{}); err != nil {
 		return nil, err
 	}
+	db.retryAtOnce(setup)
 	setup.Env = append([]string{"DB_POOL_SIZE=30", "QUEEN_KV_POOL_SIZE=8"}, setup.Env...)
 	b, err := s.newBrokers(ctx, db, setup)
 	if err != nil {
@@ -136,6 +137,7 @@ func StartSetup(t testing.TB, setup Setup) *Installation {
 	inst := &Installation{}
 	db := inst.database(t, setup)
 	require.NoError(t, db.encrypt(t.Context(), setup))
+	db.retryAtOnce(setup)
 	if setup.Proxy {
 		inst.Proxy = NewProxy(t, db)
 		db.proxied(inst.Proxy)

@@ -4,10 +4,23 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
+
+// BuiltInDefaults is the setting that leaves the defaults of new queues as the product has them.
+const BuiltInDefaults = "QUEEN_QUEUE_DEFAULTS="
+
+// retryAtOnce lets new queues retry three times without a delay, unless a setup has its own defaults or database.
+// Most tests fail a message only to get it again or to make a dead letter, which would otherwise take minutes.
+func (d *Database) retryAtOnce(setup Setup) {
+	if setup.Database == nil && !slices.ContainsFunc(setup.Env, func(kv string) bool { return strings.HasPrefix(kv, BuiltInDefaults) }) {
+		d.env = append(d.env, BuiltInDefaults+`{"retryLimit":3,"retryDelay":0,"retryBackoff":1}`)
+	}
+}
 
 // Configure sets a queue's options, given as a JSON object, and returns the response body.
 func (c *Client) Configure(t testing.TB, queue, options string) map[string]any {

@@ -87,6 +87,9 @@ async def transactions(client: Queen, queue: str) -> None:
 
 async def administration(client: Queen, queue: str) -> None:
     admin = client.admin
+    options = {"ttl": 3600, "retryDelay": 1000, "maxSize": 100, "priority": 5, "retentionEnabled": True}
+    stored_options = (await client.queue(queue).config(options).create())["options"]
+    assert options.items() <= stored_options.items(), stored_options
     await client.queue(queue).namespace("shop").task("billing").config({"priority": 3}).create()
     await fill(client, queue, 2)
     messages = await client.queue().namespace("shop").task("billing").group("readers").batch(10).pop()
