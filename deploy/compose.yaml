@@ -1,6 +1,7 @@
 # Queen on one host: PostgreSQL, the three services, Prometheus and Grafana.
 #
 #   docker compose -f deploy/compose.yaml up --build                  # one broker at 6632
+#   export QUEEN_SYNC_SECRET=$(openssl rand -hex 32)                  # several brokers need a mesh
 #   docker compose -f deploy/compose.yaml --profile scale up --build  # three behind a proxy at 6630
 #
 # Ports are bound to localhost, and clients need no token. To change that, write a .env file next to
@@ -96,15 +97,16 @@ services:
     environment: {<<: *broker-environment, QUEEN_SERVER_ID: broker-1}
     ports: ["127.0.0.1:${QUEEN_PORT:-6632}:6632"]
 
+  # With peers, these do not start without a secret. Outside a mesh they would stop all ephemeral queues.
   broker-2:
     <<: *broker
     profiles: [scale]
-    environment: {<<: *broker-environment, QUEEN_SERVER_ID: broker-2}
+    environment: {<<: *broker-environment, QUEEN_SERVER_ID: broker-2, QUEEN_MESH_PEERS: queen-hints}
 
   broker-3:
     <<: *broker
     profiles: [scale]
-    environment: {<<: *broker-environment, QUEEN_SERVER_ID: broker-3}
+    environment: {<<: *broker-environment, QUEEN_SERVER_ID: broker-3, QUEEN_MESH_PEERS: queen-hints}
 
   proxy:
     image: haproxy:3.0

@@ -14,12 +14,8 @@ auth:
   enabled: true
 
 broker:
-  # Without these, a short outage of a consumer's dependency makes dead letters, and no message is
-  # ever deleted.
+  # Without these, a message that crashes its consumer returns for ever, and none is ever deleted.
   queueDefaults:
-    retryLimit: 10
-    retryDelay: 2000
-    retryBackoff: 2
     maxDeliveries: 5
     retentionEnabled: true
     completedRetentionSeconds: 604800

@@ -27,9 +27,10 @@ groups:
             3. If all partitions lag while pops continue, add consumers or use larger batches.
             4. If there are no pops, check that the consumer runs and that pop maintenance is off (GET
                /api/v1/system/maintenance).
-            5. An unused group holds messages back. Remove it with DELETE /api/v1/consumer-groups/<group>.
-            6. If the queue has no group, it has never been popped. Start a consumer, or set retentionSeconds to
-               delete old messages.
+            5. If the group will never read this queue again, give up its backlog with DELETE
+               /api/v1/consumer-groups/<group>/queues/<queue>. Its other queues keep their positions. A consumer that
+               still pops this queue would start again at the oldest message.
+            6. If the queue has no group, it has never been popped. Start a consumer.
       - alert: QueenPartitionsHalted
         expr: max by (cell, queue, group) (queen_consumer_group_halted_partitions) > 0
         for: 1m
@@ -42,10 +43,11 @@ groups:
             1. GET /api/v1/consumer-groups/<group>/queues/<queue>/stuck?state=halted lists the partitions with their
                errors. Dashboard "Queen / Overview", "Halted partitions" shows when they halted.
             2. Fix the cause, then call POST /api/v1/consumer-groups/<group>/queues/<queue>/partitions/<partition>/resume
-               to retry. POST /api/v1/consumer-groups/<group>/queues/<queue>/resume retries all of them, and also ends
-               a pause of the group.
+               to retry. POST /api/v1/consumer-groups/<group>/queues/<queue>/resume retries all of them. That also ends
+               a pause of the group, so first ask whoever has paused it.
             3. If a message can never succeed, dead-letter it with POST
-               /api/v1/consumer-groups/<group>/queues/<queue>/partitions/<partition>/skip.
+               /api/v1/consumer-groups/<group>/queues/<queue>/partitions/<partition>/skip and {"offset":<offset>} from step 1, so
+               that a repeated request skips no other message.
       - alert: QueenLeasesExpiring
         expr: max by (cell, queue, group) (queen_consumer_group_expiring_partitions) > 0
         for: 1m
@@ -58,8 +60,8 @@ groups:
                first messages.
             2. If the handler is slow, let it extend its lease, pop fewer messages, or raise the queue's leaseTime.
             3. If a message crashes it, dead-letter that with POST
-               /api/v1/consumer-groups/<group>/queues/<queue>/partitions/<partition>/skip. The queue option
-               maxDeliveries does that by itself.
+               /api/v1/consumer-groups/<group>/queues/<queue>/partitions/<partition>/skip and {"offset":<offset>} from step 1.
+               The queue option maxDeliveries does that by itself.
       - alert: QueenDeadLetters
         expr: max by (cell) (queen_dlq_depth) > min by (cell) (min_over_time(queen_dlq_depth[10m]))
         for: 0m
@@ -70,8 +72,8 @@ groups:
             A message failed more often than its queue's retryLimit, or a timer or a staged message could not be stored.
             1. Find the queue in dashboard "Queen / Overview", "Dead letters by queue". The errorMessage in GET
                /api/v1/dlq?queue=... gives the reason.
-            2. For a single bad message, fix the consumer and call POST /api/v1/dlq/<id>/replay with
-               {"onlyGroup":true}. To drop the message instead, call DELETE /api/v1/messages/<partitionId>/<transactionId>.
+            2. For a single bad message, fix the consumer and call POST /api/v1/dlq/<id>/replay, which sends it
+               to its own group. To drop that one dead letter instead, call DELETE /api/v1/dlq/<id>.
             3. Many messages with the same error usually mean that a dependency of the consumer is down. Fix it before
                you replay.
             4. Dead letters of the group __timer__ cannot be replayed. Fix the timer's queue or payload, and schedule
@@ -96,7 +98,9 @@ groups:
             1. GET /api/v1/webhooks/<queue>/<group> shows its state and recent errors. Dashboard "Queen / Broker",
                "Webhook attempts" shows when the failures began.
             2. Fix the endpoint or the webhook, and check with POST /api/v1/webhooks/<queue>/<group>/test.
-            3. If a 410 has paused the group, or partitions are halted, call
+            3. "cannot ack" means that the database fails the acks. The broker's log has the cause. Do not restart
+               the broker for it, because the next one sends those messages again.
+            4. If a 410 has paused the group, or partitions are halted, call
                POST /api/v1/consumer-groups/<group>/queues/<queue>/resume.
       - alert: QueenWebhooksUnassigned
         expr: max by (cell) (queen_webhooks_unassigned) > 0
@@ -230,8 +234,8 @@ groups:
             3. If dashboard "Queen / Maintainer and PostgreSQL", "Cycles" shows only skipped cycles, another session
                holds advisory lock 737001, which should be free between cycles. Find it with `SELECT a.pid,
                a.application_name, a.client_addr FROM pg_locks AS l JOIN pg_stat_activity AS a USING (pid) WHERE
-               l.locktype = 'advisory' AND l.objid = 737001`. If it is not a working maintainer, end it with
-               pg_terminate_backend(pid).
+               l.locktype = 'advisory' AND l.objid = 737001`. If it is not a working maintainer, have its owner
+               release the lock, or end that session with pg_terminate_backend(pid).
             4. "queen-maintainer run-once --dry-run" shows what a cycle would delete.
       - alert: QueenRetentionSwitchedOff
         expr: max by (cell) (queen_retention_switched_off_queues) > 0
@@ -241,10 +245,11 @@ groups:
           summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}{{ $value }} queues have retention windows that are switched off."
           runbook: |
             retentionSeconds or completedRetentionSeconds is set, but has no effect because retentionEnabled is false.
-            A configure call replaces all options, so a call that omits retentionEnabled turns it off.
             1. GET /api/v1/resources/queues/<queue> shows the options.
-            2. Call POST /api/v1/configure with "mode":"merge", which keeps the other options, and with
-               retentionEnabled true or both times 0.
+            2. To keep the messages, set both times to 0 with POST /api/v1/configure and "mode":"merge", which keeps
+               the other options.
+            3. Set retentionEnabled to true only if you mean both times. It applies to the stored messages at once,
+               and retentionSeconds also deletes those that nobody has read.
       - alert: QueenRetentionBehind
         expr: max by (cell) (queen_retention_oldest_due_seconds) > 3600
         for: 15m
@@ -321,7 +326,8 @@ groups:
           summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}SQS requests fail with an internal error."
           runbook: |
             1. The brokers' log has one line per error, with the queue and the cause.
-            2. "segment not readable" names damaged messages. Purge their partition, or seek the group __sqs__ past them.
+            2. "segment not readable" names damaged messages. Seek the group __sqs__ just past them, in their
+               partition only. A purge would delete the intact messages too.
       - alert: QueenWritesFail
         expr: >-
           (sum by (cell) (rate(queen_push_items_total{status="failed"}[2m])) > 0
@@ -410,7 +416,7 @@ groups:
           summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The spool of {{ $labels.instance }} holds {{ $value }} messages of suspended tenants."
           runbook: |
             They were confirmed, and exist only on that broker's disk. The folder "suspended" there names the tenants.
-            1. Resume or erase a tenant that you have suspended.
+            1. Resume a tenant that you have suspended, and the broker stores its messages.
             2. If a tenant has moved, deliver its messages to the new cell as docs/spool.md describes.
       - alert: QueenSpoolFull
         expr: >-
@@ -457,7 +463,7 @@ groups:
         annotations:
           summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}{{ $labels.instance }} is not in one mesh with {{ $value }} of its peers."
           runbook: |
-            Messages arrive up to two seconds late, and each side has ephemeral queues of its own.
+            Messages arrive up to two seconds late, and brokers that miss each other reject ephemeral calls.
             1. GET /internal/api/shared-state/stats on a broker lists the peers that are not connected. Check that
                they run and use the same database.
             2. Check that all brokers and sweepers have the same QUEEN_SYNC_SECRET. They read it only at startup.
@@ -520,12 +526,13 @@ groups:
             Queues get slower as dead rows accumulate.
             1. Dashboard "Queen / Maintainer and PostgreSQL", "Who holds the horizon" shows whether the cause is a
                session, a replica, a replication slot or a prepared transaction.
-            2. Find a session with `SELECT pid, application_name, state, query FROM pg_stat_activity WHERE
-               backend_xmin IS NOT NULL ORDER BY age(backend_xmin) DESC`. Once you know its owner, end it with
-               pg_terminate_backend(pid). Run reports on a replica.
-            3. For a replica with hot_standby_feedback, end the long query on the replica.
-            4. Drop an unused replication slot with pg_drop_replication_slot. Find a prepared transaction with `SELECT
-               gid, prepared, owner FROM pg_prepared_xacts ORDER BY prepared` and end it with ROLLBACK PREPARED.
+            2. Find a session with `SELECT pid, usename, application_name, state, xact_start FROM pg_stat_activity WHERE
+               backend_xmin IS NOT NULL ORDER BY age(backend_xmin) DESC`. Let a backup such as pg_dump finish. Ask the
+               owner of any other session to end it. Run reports on a replica.
+            3. For a replica with hot_standby_feedback, do the same on the replica.
+            4. Drop a replication slot only if its standby or subscriber is gone for good, because that cannot continue
+               without it. `SELECT gid, prepared, owner FROM pg_prepared_xacts ORDER BY prepared` lists prepared
+               transactions. Let their coordinator finish them, because it may have committed their other parts.
       - alert: QueenLongTransaction
         expr: max by (cell) (queen_postgres_longest_transaction_seconds) > 900
         for: 0m
@@ -535,8 +542,9 @@ groups:
           runbook_page: deploy/runbooks/old-snapshot.md#what-to-do
           runbook: |
             Queen's own transactions last seconds at most. The long one is the first row of `SELECT pid,
-            application_name, state, xact_start, query FROM pg_stat_activity WHERE xact_start IS NOT NULL ORDER BY
-            xact_start`. End it with pg_terminate_backend(pid).
+            application_name, state, xact_start, query FROM pg_stat_activity WHERE xact_start IS NOT NULL AND
+            datname = current_database() ORDER BY xact_start`. Let a backup such as pg_dump or a migration finish. Ask
+            the owner of any other session to end it, because pg_terminate_backend(pid) rolls back its work.
       - alert: QueenIdleTransaction
         expr: max by (cell) (queen_postgres_longest_idle_transaction_seconds) > 60
         for: 1m
@@ -546,8 +554,10 @@ groups:
           runbook_page: deploy/runbooks/old-snapshot.md#what-to-do
           runbook: |
             The session may hold locks that block pushes and pops. Find it with `SELECT pid, application_name, query
-            FROM pg_stat_activity WHERE state LIKE 'idle in transaction%'` and end it with pg_terminate_backend. Set
-            idle_in_transaction_session_timeout to end such sessions automatically.
+            FROM pg_stat_activity WHERE state LIKE 'idle in transaction%' AND datname = current_database() ORDER BY
+            state_change`. A pg_dump is idle while it writes its file or waits for its workers, so let that finish.
+            Ask the owner of any other session to end it, because pg_terminate_backend(pid) rolls back its work. Set
+            idle_in_transaction_session_timeout for that role to prevent it.
       - alert: QueenDeadRows
         expr: max by (cell, table) (queen_postgres_table_dead_rows / (queen_postgres_table_live_rows + 10000)) > 1
         for: 15m
@@ -571,7 +581,7 @@ groups:
           summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The disk of PostgreSQL is full, so new messages cannot be stored."
           runbook_page: deploy/runbooks/disk-full.md#what-to-do
           runbook: |
-            1. Enlarge the volume now, or stop the producers and delete other files. PostgreSQL stops at its next checkpoint otherwise.
+            1. Enlarge the volume now, or stop the producers and delete files that are not PostgreSQL's. PostgreSQL stops at its next checkpoint otherwise.
             2. Retention, purges and deletions still work, but need room for their write-ahead log. After a vacuum, new messages can use the space that they free.
       - alert: QueenWALGrows
         expr: max by (cell) (queen_postgres_wal_size_bytes) > 16 * 1024 * 1024 * 1024
@@ -582,8 +592,8 @@ groups:
           runbook_page: deploy/runbooks/disk-full.md#what-to-do
           runbook: |
             1. An unused replication slot retains all write-ahead log. Find it with `SELECT slot_name, active,
-               pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn) FROM pg_replication_slots`, drop it, and set
-               max_slot_wal_keep_size.
+               pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn) FROM pg_replication_slots`. Start its standby or
+               subscriber. Drop the slot only if that is gone for good, because it cannot continue without the slot.
             2. Check for archiving failures with `SELECT * FROM pg_stat_archiver`.
             3. If max_wal_size is deliberately higher than this alert's threshold, raise the threshold.
       - alert: QueenDatabaseGrows
@@ -617,10 +627,9 @@ groups:
         annotations:
           summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}PostgreSQL's setting {{ $labels.setting }} lets a crash or a failover lose confirmed messages."
           runbook: |
-            The setting is off, or synchronous_commit is local although synchronous_standby_names names standbys.
-            1. Run `SELECT name, setting, source FROM pg_settings WHERE name IN ('fsync', 'synchronous_commit')` as
-               the services' role. It shows whether the setting comes from the server, the database or the role.
-            2. Turn it on there. A change for a database or a role affects only new sessions, so restart the services.
+            1. For fsync, turn it on in the server's configuration.
+            2. For synchronous_commit, QUEEN_KEEP_SYNCHRONOUS_COMMIT keeps a value of off, or of local although
+               synchronous_standby_names names standbys. Unset that variable, and restart the services.
       - alert: QueenRowSecurity
         expr: max by (cell) (queen_db_row_security_tables) > 0
         for: 5m
