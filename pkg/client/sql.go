@@ -44,6 +44,9 @@ func SQL(tx *sql.Tx) Tx {
 
 // SendTx sends a message if and when the transaction commits, and returns the message's id. A sweeper
 // must be running. Consumers get the payload as PostgreSQL's jsonb prints it.
+//
+// The id is "" for a duplicate of a delayed message that still waits. A delayed message that turns out
+// to be a duplicate when it is due becomes a dead letter of [SendGroup].
 func (c *Client) SendTx(ctx context.Context, tx Tx, message Outgoing) (string, error) {
 	return c.SendTxAfter(ctx, tx, 0, message)
 }

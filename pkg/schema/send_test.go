@@ -1,6 +1,7 @@
 package schema_test
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -34,6 +35,48 @@ func TestSendStagesItsArguments(t *testing.T) {
 				SELECT to_char(deliver_at, 'YYYY'), message_id, queue, partition, txn, payload, headers FROM queen.log_staged_delayed
 			) AS s WHERE message_id = $1`, id), arguments)
 	}
+}
+
+func TestSendReturnsNullForADuplicateOfADelayedMessage(t *testing.T) {
+	t.Parallel()
+	db := pgtest.New(t)
+	app, other := newApplication(t, db, "app", tenantA), newApplication(t, db, "other", tenantB)
+	exec(t, db, `INSERT INTO queen.queues (tenant_id, name, dedup_window_seconds) VALUES ('`+tenantA+`', 'off', 0), ('`+tenantA+`', 'short', 60)`)
+	const first = `'q', '1', 'p', 't', NULL, '2999-01-01 12:00Z'`
+	require.True(t, scan[bool](t, other, `SELECT queen.send(`+first+`) IS NOT NULL`))
+	for _, c := range []struct {
+		arguments string
+		staged    bool
+	}{
+		{first, true},
+		{first, false},
+		{`'q' COLLATE "POSIX", '2', 'p' COLLATE "POSIX", 't', NULL, '2999-01-01 11:00Z'`, false},
+		{`'q', '1', 'p', 't', NULL, '2999-01-01 13:00Z'`, false},
+		{`'q', '1', 'p', 't', NULL, '2999-01-01 13:00:01Z'`, true},
+		{`'q', '1', 'p', 't', NULL, NULL`, true},
+		{`'q', '1', 'p', 'u', NULL, '2999-01-01 12:00Z'`, true},
+		{`'q', '1', 'o', 't', NULL, '2999-01-01 12:00Z'`, true},
+		{`'off', '1', 'p', 't', NULL, '2999-01-01 12:00Z'`, true},
+		{`'off', '1', 'p', 't', NULL, '2999-01-01 12:00Z'`, true},
+		{`'short', '1', 'p', 't', NULL, '2999-01-01 12:00Z'`, true},
+		{`'short', '1', 'p', 't', NULL, '2999-01-01 12:01Z'`, false},
+		{`'short', '1', 'p', 't', NULL, '2999-01-01 12:02Z'`, true},
+	} {
+		const count = `SELECT (SELECT count(*) FROM queen.log_staged) + (SELECT count(*) FROM queen.log_staged_delayed)`
+		before := scan[int](t, db, count)
+		require.Equal(t, c.staged, scan[bool](t, app, `SELECT queen.send(`+c.arguments+`) IS NOT NULL`), c.arguments)
+		require.Equal(t, c.staged, scan[int](t, db, count) > before, c.arguments)
+	}
+}
+
+func TestSerializableSendersOfDelayedMessagesDoNotConflict(t *testing.T) {
+	t.Parallel()
+	app := newApplication(t, pgtest.New(t), "app", tenantA)
+	const send = `SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; SELECT queen.send('q', '1', 'p', gen_random_uuid()::text, NULL, '2999-01-01')`
+	first, second := session(t, app, send), session(t, app, send)
+	_, firstErr := first.Exec(t.Context(), `COMMIT`)
+	_, secondErr := second.Exec(t.Context(), `COMMIT`)
+	require.NoError(t, errors.Join(firstErr, secondErr))
 }
 
 func TestSendHoldsItsLimits(t *testing.T) {

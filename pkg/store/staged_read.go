@@ -50,6 +50,7 @@ type StagedRow struct {
 	ProducerSub      string
 	KeyID            string        // set if Payload is an envelope under this key
 	Age              time.Duration // since it was sent or became due
+	ReportDuplicate  bool          // as a duplicate, it becomes a dead letter instead of being dropped
 }
 
 // StagedSkip names a partition, or a whole queue, whose rows a read leaves out.
@@ -63,11 +64,12 @@ type StagedSkip struct {
 type StagedLimit struct{ Rows, Bytes int }
 
 // StagedRead returns the first rows of partitions in the shards, shard after shard and in order within
-// each (log_staged_read_v1). It takes no locks. If cut is true, the rows reached the limit, which was
+// each (log_staged_read_v2). It takes no locks. If cut is true, the rows reached the limit, which was
 // then shared among tenants and queues, and more may be waiting.
 func (s *Store) StagedRead(ctx context.Context, shards []int16, skip []StagedSkip, limit StagedLimit) (staged []StagedRow, cut bool, err error) {
 	const call = `SELECT r_shard, r_id, r_place, r_tenant, r_queue, r_partition, r_message_id, COALESCE(r_txn, ''), r_payload, r_headers,
-		COALESCE(r_producer_sub, ''), COALESCE(r_key_id, ''), now() - r_created, r_size FROM queen.log_staged_read_v1($1, $2, $3, $4, $5, $6)`
+		COALESCE(r_producer_sub, ''), COALESCE(r_key_id, ''), now() - r_created, r_size, r_report_duplicate
+		FROM queen.log_staged_read_v2($1, $2, $3, $4, $5, $6)`
 	var tenants []uuid.UUID
 	var queues []string
 	var partitions []pgtype.Text
@@ -86,7 +88,7 @@ func (s *Store) StagedRead(ctx context.Context, shards []int16, skip []StagedSki
 		// As byte arrays, the ids are copied instead of formatted and parsed.
 		_, err = pgx.ForEachRow(rows, []any{
 			&r.Shard, &r.ID, &r.place, (*[16]byte)(&r.Tenant), &r.Queue, &r.Partition, (*[16]byte)(&r.MessageID), &r.Txn, &r.Payload, &r.Headers,
-			&r.ProducerSub, &r.KeyID, &r.Age, &size,
+			&r.ProducerSub, &r.KeyID, &r.Age, &size, &r.ReportDuplicate,
 		}, func() error {
 			staged, bytes = append(staged, r), bytes+size
 			return nil

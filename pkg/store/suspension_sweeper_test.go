@@ -260,7 +260,7 @@ func TestSweepersReadASuspendedBacklogOnlyOnce(t *testing.T) {
 		b.inside(`SELECT pg_advisory_xact_lock(737005, 0)`, func() { // keeps the hourly reading out of the counts
 			for _, call := range []string{
 				`log_timers_due_v1(` + shards + `)`, `log_timers_claim_v2(` + shards + `)`, `log_timers_claim_v2(` + shards + `, p_per_tenant => 1)`,
-				`log_staged_probe_v1()`, `log_staged_read_v1(` + shards + `, 10, 1000, NULL, NULL, NULL)`, `log_staged_promote_v1(10, 1000)`,
+				`log_staged_probe_v1()`, `log_staged_read_v2(` + shards + `, 10, 1000, NULL, NULL, NULL)`, `log_staged_promote_v1(10, 1000)`,
 				`log_schedules_lock_due_v1(10)`, `staging_metrics_v1(10)`, `staging_backlog_v1(gen_random_uuid(), 10, 10)`,
 			} {
 				require.Less(t, b.rowsRead("SELECT queen."+call), int64(100), call)

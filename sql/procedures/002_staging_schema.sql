@@ -72,8 +72,13 @@ CREATE INDEX IF NOT EXISTS idx_log_staged_queue
 CREATE INDEX IF NOT EXISTS idx_log_staged_delayed_queue
     ON queen.log_staged_delayed (tenant_id, hashtextextended(queue, 0), deliver_at, id) WHERE tenant_id IS NOT NULL;
 
--- A delayed push finds a waiting message with its id here.
+-- A delayed push or queen.send finds a waiting message with its id here.
 CREATE INDEX IF NOT EXISTS idx_log_staged_delayed_txn ON queen.log_staged_delayed (hashtextextended("partition" || txn, 0)) WHERE txn IS NOT NULL;
+
+-- Set for a delayed message of queen.send, whose sender cannot know whether its id is in the dedup window. If it is a
+-- duplicate when it is due, it becomes a dead letter instead of being dropped.
+ALTER TABLE queen.log_staged ADD COLUMN IF NOT EXISTS report_duplicate BOOLEAN NOT NULL DEFAULT FALSE;
+ALTER TABLE queen.log_staged_delayed ADD COLUMN IF NOT EXISTS report_duplicate BOOLEAN NOT NULL DEFAULT FALSE;
 
 -- The sender's transaction. The deletion of a queue spares the messages that commit after it.
 ALTER TABLE queen.log_staged ADD COLUMN IF NOT EXISTS sent_in XID8 NOT NULL DEFAULT pg_current_xact_id();

@@ -1,4 +1,4 @@
--- The dedup probe, which finds the messages of a push that are already stored.
+-- Finding the messages of a push whose ids are known: the dedup probe for stored ones, and a lookup of delayed ones.
 --
 -- Locks: only those of a SELECT. The caller holds the partitions.
 -- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
@@ -129,5 +129,28 @@ BEGIN
         v_since[p.i] := p_now - make_interval(secs => p.seconds);
     END LOOP;
     RETURN QUERY SELECT * FROM queen.log_push_probe_v1(p_pids, p_hashes, v_from, v_floors, v_since, p_suspect_ords, p_suspect_bases);
+END
+$$;
+
+-- Returns the id of a delayed message that waits with the given transaction id, or NULL. It counts if it is due within
+-- p_window of p_due, or was sent after p_sent_since. One that is left over from a deleted queue does not count.
+CREATE OR REPLACE FUNCTION queen.log_delayed_original_v1(
+    p_tenant UUID, p_queue TEXT, p_partition TEXT, p_txn TEXT, p_due TIMESTAMPTZ, p_window INTERVAL, p_sent_since TIMESTAMPTZ)
+RETURNS UUID
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    RETURN (
+        SELECT w.message_id FROM queen.log_staged_delayed AS w
+        WHERE hashtextextended(w."partition" || w.txn, 0) = hashtextextended(p_partition || p_txn, 0)
+          AND w.txn = p_txn AND w."partition" = p_partition AND w.queue = p_queue
+          -- This form keeps the planner from reading all delayed messages of the queue.
+          AND (w.tenant_id = p_tenant AND (w.created_at >= p_sent_since OR w.deliver_at - p_due BETWEEN -p_window AND p_window)) IS TRUE
+          AND NOT EXISTS (SELECT FROM queen.log_staged_deletions AS k
+                          WHERE k.tenant_id = p_tenant AND k.queue = p_queue AND queen.log_staged_precedes_v1(w.created_at, w.sent_in, k))
+        LIMIT 1);
 END
 $$;

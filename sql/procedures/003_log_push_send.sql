@@ -33,6 +33,7 @@ DECLARE
                       || right(gen_random_uuid()::TEXT, 17);
     v_problem TEXT;
     v_tenant  UUID;
+    v_window  INT;
 BEGIN
     -- An operator who revokes queen.send expects that to be enough.
     IF has_function_privilege(p_caller, 'queen.send(text, jsonb, text, text, jsonb, timestamptz)'::regprocedure, 'EXECUTE') IS NOT TRUE THEN
@@ -89,8 +90,20 @@ BEGIN
     END IF;
 
     IF deliver_at > clock_timestamp() THEN
-        INSERT INTO queen.log_staged_delayed (deliver_at, tenant_id, message_id, queue, "partition", txn, payload, headers)
-        VALUES (deliver_at, v_tenant, v_id, queue, "partition", transaction_id, v_payload, headers);
+        -- In serializable transactions this lookup would make unrelated senders conflict.
+        IF transaction_id IS NOT NULL AND current_setting('transaction_isolation') <> 'serializable' THEN
+            v_window := COALESCE((queen.queue_or_defaults_v1(v_tenant, queue)).dedup_window_seconds,
+                (SELECT o.r_default::INT FROM queen.queue_option_table_v1() AS o WHERE o.r_key = 'dedupWindowSeconds'));
+            IF v_window > 0 AND queen.log_delayed_original_v1(v_tenant, queue COLLATE "default", "partition" COLLATE "default",
+                transaction_id COLLATE "default", deliver_at, make_interval(secs => v_window), NULL) IS NOT NULL
+            THEN
+                RETURN NULL;
+            END IF;
+        END IF;
+        -- Stored ids are not checked here. Only the services can hash an id, and without their watermarks every call
+        -- would read the partition's whole dedup window. The sweeper reports such a duplicate instead.
+        INSERT INTO queen.log_staged_delayed (deliver_at, tenant_id, message_id, queue, "partition", txn, payload, headers, report_duplicate)
+        VALUES (deliver_at, v_tenant, v_id, queue, "partition", transaction_id, v_payload, headers, TRUE);
     ELSE
         INSERT INTO queen.log_staged (shard, tenant_id, message_id, queue, "partition", txn, payload, headers)
         VALUES (queen.log_staged_shard_v1(queue, "partition"), v_tenant, v_id, queue, "partition", transaction_id, v_payload, headers);
@@ -99,8 +112,8 @@ BEGIN
 END
 $$;
 
--- Stages a message and returns its id. A sweeper moves it into the log after the commit. The function runs with
--- its caller's rights, because only then is current_user the caller.
+-- Stages a message and returns its id, or NULL for a duplicate of a delayed message that waits. A sweeper moves it into
+-- the log after the commit. The function runs with its caller's rights, because only then is current_user the caller.
 CREATE OR REPLACE FUNCTION queen.send(
     queue          TEXT,
     payload        JSONB,

@@ -119,17 +119,17 @@ AS $$
     WHERE t.n * q.peers > 1
 $$;
 
--- Returns the staged rows of a shard, apart from those that log_staged_read_v1 leaves out. The body is a
+-- Returns the staged rows of a shard, apart from those that log_staged_read_v2 leaves out. The body is a
 -- single SELECT, so that the planner inlines it.
-CREATE OR REPLACE FUNCTION queen.log_staged_rows_v1(p_shard SMALLINT, p_skip_tenants UUID[], p_skip_queues TEXT[], p_skip_partitions TEXT[])
+CREATE OR REPLACE FUNCTION queen.log_staged_rows_v2(p_shard SMALLINT, p_skip_tenants UUID[], p_skip_queues TEXT[], p_skip_partitions TEXT[])
 RETURNS TABLE (
     shard SMALLINT, id BIGINT, place TID, tenant_id UUID, queue TEXT, "partition" TEXT, message_id UUID, txn TEXT,
-    payload TEXT, headers TEXT, producer_sub TEXT, key_id TEXT, created_at TIMESTAMPTZ, size INT
+    payload TEXT, headers TEXT, producer_sub TEXT, key_id TEXT, created_at TIMESTAMPTZ, size INT, report_duplicate BOOLEAN
 )
 LANGUAGE sql STABLE
 AS $$
     SELECT s.shard, s.id, s.ctid, s.tenant_id, s.queue, s."partition", s.message_id, s.txn,
-           s.payload, s.headers::TEXT, s.producer_sub, s.key_id, s.created_at, queen.log_staged_size_v1(s.payload, s.headers, s.txn)
+           s.payload, s.headers::TEXT, s.producer_sub, s.key_id, s.created_at, queen.log_staged_size_v1(s.payload, s.headers, s.txn), s.report_duplicate
     FROM queen.log_staged AS s
     WHERE s.shard = p_shard
       AND (p_skip_queues IS NULL OR
@@ -142,25 +142,25 @@ AS $$
 $$;
 
 -- Returns the oldest of those rows, shard after shard. The planner inlines it.
-CREATE OR REPLACE FUNCTION queen.log_staged_oldest_v1(
+CREATE OR REPLACE FUNCTION queen.log_staged_oldest_v2(
     p_shards SMALLINT[], p_max_rows INT, p_skip_tenants UUID[], p_skip_queues TEXT[], p_skip_partitions TEXT[])
 RETURNS TABLE (
     shard SMALLINT, id BIGINT, place TID, tenant_id UUID, queue TEXT, "partition" TEXT, message_id UUID, txn TEXT,
-    payload TEXT, headers TEXT, producer_sub TEXT, key_id TEXT, created_at TIMESTAMPTZ, size INT
+    payload TEXT, headers TEXT, producer_sub TEXT, key_id TEXT, created_at TIMESTAMPTZ, size INT, report_duplicate BOOLEAN
 )
 LANGUAGE sql STABLE
 AS $$
     SELECT r.*
     FROM unnest(p_shards) AS u (shard)
     CROSS JOIN LATERAL (
-        SELECT s.* FROM queen.log_staged_rows_v1(u.shard, p_skip_tenants, p_skip_queues, p_skip_partitions) AS s
+        SELECT s.* FROM queen.log_staged_rows_v2(u.shard, p_skip_tenants, p_skip_queues, p_skip_partitions) AS s
         CROSS JOIN LATERAL queen.scan_tenant_v1(s.tenant_id) AS n
         WHERE s.id >= COALESCE((SELECT queen.scan_starts_v1('log_staged'))[u.shard + 1], 0) AND n.active
         ORDER BY s.id LIMIT p_max_rows) AS r
     LIMIT p_max_rows
 $$;
 
--- Chooses the rows for log_staged_read_v1, whose parameters and planner settings it has. It returns NULL
+-- Chooses the rows for log_staged_read_v2, whose parameters and planner settings it has. It returns NULL
 -- if there is nothing to share, because all rows fit or belong to one queue.
 CREATE OR REPLACE FUNCTION queen.log_staged_choose_v1(
     p_shards SMALLINT[], p_max_rows INT, p_max_bytes INT, p_skip_tenants UUID[], p_skip_queues TEXT[], p_skip_partitions TEXT[])
@@ -175,7 +175,7 @@ DECLARE
 BEGIN
     SELECT array_agg(r.place) AS places, array_agg(r.size) AS sizes, count(*) >= p_max_rows OR sum(r.size) >= p_max_bytes AS cut
     INTO v_oldest
-    FROM queen.log_staged_oldest_v1(p_shards, p_max_rows, p_skip_tenants, p_skip_queues, p_skip_partitions) AS r;
+    FROM queen.log_staged_oldest_v2(p_shards, p_max_rows, p_skip_tenants, p_skip_queues, p_skip_partitions) AS r;
     IF v_oldest.cut IS NOT TRUE THEN
         RETURN NULL;
     END IF;
@@ -189,7 +189,7 @@ BEGIN
         SELECT r.place, r.size, sum(r.size) OVER so_far - r.size AS before, (count(*) OVER so_far - q.r_lead) * q.r_peers AS turn
         FROM unnest(q.r_positions) AS u (at)
         CROSS JOIN LATERAL (
-            SELECT s.place, s.size FROM queen.log_staged_rows_v1(v_senders.shards[u.at], p_skip_tenants, p_skip_queues, p_skip_partitions) AS s
+            SELECT s.place, s.size FROM queen.log_staged_rows_v2(v_senders.shards[u.at], p_skip_tenants, p_skip_queues, p_skip_partitions) AS s
             WHERE s.tenant_id = q.r_tenant AND hashtextextended(s.queue, 0) BETWEEN q.r_key AND q.r_key
             ORDER BY hashtextextended(s.queue, 0), s.id LIMIT q.r_rows) AS r
         WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)

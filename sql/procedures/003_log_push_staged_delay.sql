@@ -75,13 +75,9 @@ BEGIN
         FROM unnest(p_message_ids, p_queues, p_partitions, p_txns, p_payloads, p_sealed, p_headers, p_delays_ms, p_times, p_parts) WITH ORDINALITY
             AS u (message_id, queue, "partition", txn, payload, sealed, headers, delay_ms, at, part, place)
     ), checked AS MATERIALIZED (
-        SELECT i.*, s.off, CASE WHEN i.dedup IS NOT NULL AND s.off IS NULL THEN COALESCE((
-                   SELECT w.message_id FROM queen.log_staged_delayed AS w
-                   WHERE hashtextextended(w."partition" || w.txn, 0) = hashtextextended(i."partition" || i.txn, 0)
-                     AND w.txn = i.txn AND w."partition" = i."partition" AND w.queue = i.queue
-                     -- This form keeps the planner from reading all delayed messages of the queue.
-                     AND (w.tenant_id = p_tenant AND (w.created_at >= v_now - i.dedup OR w.deliver_at BETWEEN i.due - i.dedup AND i.due + i.dedup)) IS TRUE
-                   LIMIT 1), NULLIF(i.first, i.message_id)) END AS original
+        SELECT i.*, s.off, CASE WHEN i.dedup IS NOT NULL AND s.off IS NULL THEN COALESCE(
+                   queen.log_delayed_original_v1(p_tenant, i.queue, i."partition", i.txn, i.due, i.dedup, v_now - i.dedup),
+                   NULLIF(i.first, i.message_id)) END AS original
         FROM items AS i
         -- A full join is never a nested loop.
         FULL JOIN (

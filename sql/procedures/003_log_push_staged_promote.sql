@@ -31,9 +31,9 @@ BEGIN
 
     WITH due AS (DELETE FROM queen.log_staged_delayed AS d WHERE d.ctid = ANY (v_rows) RETURNING d.*)
     INSERT INTO queen.log_staged (created_at, shard, tenant_id, message_id, queue, "partition", txn, payload, headers, sent_in,
-        producer_sub, key_id)
+        producer_sub, key_id, report_duplicate)
     SELECT d.deliver_at, queen.log_staged_shard_v1(d.queue, d."partition"), d.tenant_id, d.message_id, d.queue, d."partition",
-           d.txn, d.payload, d.headers, d.sent_in, d.producer_sub, d.key_id
+           d.txn, d.payload, d.headers, d.sent_in, d.producer_sub, d.key_id, d.report_duplicate
     FROM due AS d
     ORDER BY d.deliver_at, d.id;
     RETURN cardinality(v_rows) + queen.log_staged_discard_v1(NULL, NULL, p_max_rows);

@@ -64,7 +64,7 @@ $$;
 -- commits late has low ids.
 --
 -- The rows of the partitions in the p_skip arrays are left out. A NULL partition stands for a whole queue.
-CREATE OR REPLACE FUNCTION queen.log_staged_read_v1(
+CREATE OR REPLACE FUNCTION queen.log_staged_read_v2(
     p_shards          SMALLINT[],
     p_max_rows        INT,
     p_max_bytes       INT,
@@ -74,7 +74,7 @@ CREATE OR REPLACE FUNCTION queen.log_staged_read_v1(
 )
 RETURNS TABLE (
     r_shard SMALLINT, r_id BIGINT, r_place TID, r_tenant UUID, r_queue TEXT, r_partition TEXT, r_message_id UUID, r_txn TEXT,
-    r_payload TEXT, r_headers TEXT, r_producer_sub TEXT, r_key_id TEXT, r_created TIMESTAMPTZ, r_size INT
+    r_payload TEXT, r_headers TEXT, r_producer_sub TEXT, r_key_id TEXT, r_created TIMESTAMPTZ, r_size INT, r_report_duplicate BOOLEAN
 )
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
@@ -93,16 +93,16 @@ BEGIN
     IF v_places IS NULL THEN
         RETURN QUERY
         SELECT w.shard, w.id, w.place, w.tenant_id, w.queue, w."partition", w.message_id, w.txn,
-               w.payload, w.headers, w.producer_sub, w.key_id, w.created_at, w.size
+               w.payload, w.headers, w.producer_sub, w.key_id, w.created_at, w.size, w.report_duplicate
         FROM (
             SELECT r.*, sum(r.size) OVER (ROWS UNBOUNDED PRECEDING) - r.size AS before
-            FROM queen.log_staged_oldest_v1(p_shards, p_max_rows, p_skip_tenants, p_skip_queues, p_skip_partitions) AS r) AS w
+            FROM queen.log_staged_oldest_v2(p_shards, p_max_rows, p_skip_tenants, p_skip_queues, p_skip_partitions) AS r) AS w
         WHERE w.before < p_max_bytes;
         RETURN;
     END IF;
     RETURN QUERY
     SELECT s.shard, s.id, s.ctid, s.tenant_id, s.queue, s."partition", s.message_id, s.txn,
-           s.payload, s.headers::TEXT, s.producer_sub, s.key_id, s.created_at, queen.log_staged_size_v1(s.payload, s.headers, s.txn)
+           s.payload, s.headers::TEXT, s.producer_sub, s.key_id, s.created_at, queen.log_staged_size_v1(s.payload, s.headers, s.txn), s.report_duplicate
     FROM queen.log_staged AS s
     WHERE s.ctid = ANY (v_places)
     ORDER BY array_position(p_shards, s.shard), s.id;

@@ -45,7 +45,7 @@ DROP FUNCTION IF EXISTS queen.log_ack_decide_v2(UUID, TEXT, TEXT, BYTEA[], TEXT[
 DROP FUNCTION IF EXISTS queen.log_ack_decide_v2(UUID, TEXT, TEXT, BYTEA[], TEXT[], BIGINT[], INT8RANGE, BYTEA, BIGINT, BIGINT, BIGINT[]);
 COMMIT;
 
--- The form that reports no duplicates.
+-- The forms that report no duplicates.
 CREATE OR REPLACE FUNCTION queen.log_push_delayed_v1(
     p_tenant UUID, p_producer_sub TEXT, p_message_ids UUID[], p_queues TEXT[], p_partitions TEXT[], p_txns TEXT[],
     p_payloads TEXT[], p_sealed BOOLEAN[], p_headers TEXT[], p_delays_ms BIGINT[], p_times TIMESTAMPTZ[])
@@ -57,6 +57,24 @@ BEGIN
         p_payloads, p_sealed, p_headers, p_delays_ms, p_times, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
 END
 $$;
+
+CREATE OR REPLACE FUNCTION queen.log_staged_read_v1(
+    p_shards SMALLINT[], p_max_rows INT, p_max_bytes INT, p_skip_tenants UUID[], p_skip_queues TEXT[], p_skip_partitions TEXT[])
+RETURNS TABLE (
+    r_shard SMALLINT, r_id BIGINT, r_place TID, r_tenant UUID, r_queue TEXT, r_partition TEXT, r_message_id UUID, r_txn TEXT,
+    r_payload TEXT, r_headers TEXT, r_producer_sub TEXT, r_key_id TEXT, r_created TIMESTAMPTZ, r_size INT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT s.r_shard, s.r_id, s.r_place, s.r_tenant, s.r_queue, s.r_partition, s.r_message_id, s.r_txn,
+           s.r_payload, s.r_headers, s.r_producer_sub, s.r_key_id, s.r_created, s.r_size
+    FROM queen.log_staged_read_v2(p_shards, p_max_rows, p_max_bytes, p_skip_tenants, p_skip_queues, p_skip_partitions) AS s
+$$;
+
+-- Their last caller was the former body of log_staged_read_v1.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_staged_oldest_v1(SMALLINT[], INT, UUID[], TEXT[], TEXT[]);
+DROP FUNCTION IF EXISTS queen.log_staged_rows_v1(SMALLINT, UUID[], TEXT[], TEXT[]);
+COMMIT;
 
 -- The forms without partition ids.
 CREATE OR REPLACE FUNCTION queen.log_fetch_probe_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_offsets BIGINT[])

@@ -101,8 +101,16 @@ export class Queen {
   /**
    * Sends a message if and when your transaction on Queen's database commits, and returns its id. The database role
    * needs `queen.grant_application`, which also selects the tenant. A sweeper must be running.
+   *
+   * The id is `null` for a duplicate of a delayed message that still waits. A delayed message that turns out to be a
+   * duplicate when it is due becomes a dead letter.
    */
-  async sendTx(tx: sql.SqlTransaction, queue: string, data: unknown, options: PushOptions = {}): Promise<string> {
+  async sendTx(
+    tx: sql.SqlTransaction,
+    queue: string,
+    data: unknown,
+    options: PushOptions = {},
+  ): Promise<string | null> {
     return sql.send(tx, prepare("sendTx", PUSH_OPTIONS, queue, data, options));
   }
 

@@ -32,10 +32,10 @@ function query(tx: SqlTransaction, text: string, values: Values): PromiseLike<re
   );
 }
 
-async function call(tx: SqlTransaction, text: string, values: Values): Promise<string> {
+async function call(tx: SqlTransaction, text: string, values: Values): Promise<string | null> {
   try {
     // The driver may be set to rename columns.
-    return String(Object.values((await query(tx, text, values))[0]!)[0]);
+    return Object.values((await query(tx, text, values))[0]!)[0] as string | null;
   } catch (cause) {
     const code = String((cause as { code?: unknown } | undefined)?.code);
     if (code === "QA001") throw new LeaseLostError(describe(cause), { code, cause });
@@ -44,7 +44,7 @@ async function call(tx: SqlTransaction, text: string, values: Values): Promise<s
   }
 }
 
-export function send(tx: SqlTransaction, { members, payload }: Outgoing): Promise<string> {
+export function send(tx: SqlTransaction, { members, payload }: Outgoing): Promise<string | null> {
   const { queue, partition, transactionId, headers, delayMs, deliverAt } = members;
   const optional = [headers && JSON.stringify(headers), delayMs?.toString(), deliverAt].map((value) => value ?? null);
   return call(tx, SEND, [queue, payload, partition, transactionId, ...optional]);

@@ -139,7 +139,7 @@ class AsyncQueen(AsyncOnly):
         """See `Queen.transaction`. Use it in `async with`. The methods of the transaction are not awaited."""
         return _AsyncTransaction(self)
 
-    async def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str:
+    async def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str | None:
         """See `Queen.send_tx`. `connection` is one of asyncpg or psycopg, or a SQLAlchemy `AsyncSession`."""
         return await sql.execute_async(connection, sql.send(prepare("send_tx", PUSH_OPTIONS, queue, data, options)))
 

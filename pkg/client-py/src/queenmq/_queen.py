@@ -109,11 +109,14 @@ class Queen:
             tx._open = False
         tx._commit()
 
-    def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str:
+    def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str | None:
         """Sends a message if and when your transaction on Queen's database commits, and returns its id.
 
         `connection` is one of psycopg, or a SQLAlchemy session. Its role needs `queen.grant_application`,
         which also selects the tenant. A sweeper must be running.
+
+        The id is `None` for a duplicate of a delayed message that still waits. A delayed message that turns out
+        to be a duplicate when it is due becomes a dead letter.
         """
         return sql.execute(connection, sql.send(prepare("send_tx", PUSH_OPTIONS, queue, data, options)))
 

@@ -48,36 +48,36 @@ def ack(popped: Popped, earlier: Popped | None = None) -> Statement:
     return Statement(_ACK, [earlier["id"] if earlier else None, *address, popped["id"]])
 
 
-def execute(connection: Any, statement: Statement) -> str:
+def execute(connection: Any, statement: Statement) -> str | None:
     _check_open(connection)
     with _translated():
         # A pool or an engine has neither of these. It would run the statement elsewhere, and commit it at once.
         if not _is_async(connection) and _is_sqlalchemy(connection):
             _check_open(_driver_of(connection.connection() if hasattr(connection, "get_bind") else connection))
-            return str(connection.scalar(statement.for_sqlalchemy()))
+            return _text(connection.scalar(statement.for_sqlalchemy()))
         if not _is_async(connection) and hasattr(connection, "cursor"):
             with connection.cursor() as cursor:
                 cursor.execute(statement.written("%s"), statement.values)
-                return _first(cursor.fetchone())
+                return _text(cursor.fetchone())
     raise InvalidInputError(
         "pass the connection of your transaction: one of psycopg, or a SQLAlchemy Session or Connection; "
         "not a pool, and an asynchronous one only to AsyncQueen"
     )
 
 
-async def execute_async(connection: Any, statement: Statement) -> str:
+async def execute_async(connection: Any, statement: Statement) -> str | None:
     _check_open(connection)
     with _translated():
         if _is_async(connection) and _is_sqlalchemy(connection):
             bound = await connection.connection() if hasattr(connection, "get_bind") else connection
             _check_open(_driver_of(bound.sync_connection))
-            return str(await connection.scalar(statement.for_sqlalchemy()))
+            return _text(await connection.scalar(statement.for_sqlalchemy()))
         if _is_asyncpg(connection):
-            return str(await connection.fetchval(statement.written("${}"), *statement.values))
+            return _text(await connection.fetchval(statement.written("${}"), *statement.values))
         if _is_async(connection) and hasattr(connection, "cursor"):
             async with connection.cursor() as cursor:
                 await cursor.execute(statement.written("%s"), statement.values)
-                return _first(await cursor.fetchone())
+                return _text(await cursor.fetchone())
     raise InvalidInputError(
         "pass the connection of your transaction: one of asyncpg, a psycopg AsyncConnection, or a SQLAlchemy "
         "AsyncSession or AsyncConnection; not a pool, and a synchronous one only to Queen"
@@ -110,9 +110,10 @@ def _is_sqlalchemy(connection: object) -> bool:
     return hasattr(connection, "begin_nested") and hasattr(connection, "scalar")
 
 
-def _first(row: Any) -> str:
+def _text(row: Any) -> str | None:
     """The caller's connection may make its rows tuples, dicts or single values."""
-    return str(row if isinstance(row, str) else next(iter(row.values() if isinstance(row, Mapping) else row)))
+    value = row if isinstance(row, str | None) else next(iter(row.values() if isinstance(row, Mapping) else row))
+    return None if value is None else str(value)
 
 
 @contextmanager

@@ -48,13 +48,13 @@ async def transaction(driver):
 
 @pytest.mark.parametrize("driver", ["psycopg", "Session", "async psycopg", "asyncpg", "AsyncSession"])
 def test_sends_and_acks_follow_the_transaction(queen, name, receive, driver):
-    payload, calls, sent = {"text": "100% :a $1 ?", "n": 2**70}, [], []
+    payload, calls, sent, later = {"text": "100% :a $1 ?", "n": 2**70}, [], [], []
 
     async def forward(message):
         calls.append(message)
         async with transaction(driver) as call:
             await call("ack_tx", message)
-            await call("send_tx", name + "-out", "never", delay=3600)
+            later.extend([await call("send_tx", name + "-out", "never", transaction_id="t", delay=3600) for _ in "12"])
             sent.append(await call("send_tx", name + "-out", payload, partition=len(calls), headers={"h": "v"}))
             if len(calls) == 1:
                 raise RuntimeError("roll back")
@@ -73,6 +73,7 @@ def test_sends_and_acks_follow_the_transaction(queen, name, receive, driver):
     asyncio.run(asyncio.wait_for(consumer.run(), 60))
     asyncio.run(misuse())
     assert [message.attempt for message in calls] == [1, 2]
+    assert [each is None for each in later] == [False, True, False, True]
     assert [(m.id, m.partition, m.data, m.headers["h"]) for m in receive(name + "-out")] == [
         (sent[1], "2", payload, "v")
     ]

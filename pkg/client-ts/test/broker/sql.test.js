@@ -39,7 +39,9 @@ describe("own tables", { concurrency: true }, () => {
       const abandoned = (tx) => queen.sendTx(tx, queue, "lost", { partition: 7 }).then(() => assert.fail("roll back"));
       await assert.rejects(begin(abandoned), /roll back/);
       const id = await begin(async (tx) => {
-        await queen.sendTx(tx, queue, "far", { partition: 7, delayMs: 3_600_000 });
+        const far = { partition: 7, transactionId: "far", delayMs: 3_600_000 };
+        assert.equal(typeof (await queen.sendTx(tx, queue, "far", far)), "string");
+        assert.equal(await queen.sendTx(tx, queue, "far", far), null);
         await queen.sendTx(tx, queue, "far", { partition: 7, deliverAt: new Date(Date.now() + 3_600_000) });
         const id = await queen.sendTx(tx, queue, [2n ** 64n], {
           partition: 7,

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -130,6 +131,25 @@ func TestTheDedupWindowApplies(t *testing.T) {
 	require.Zero(t, f.staged())
 }
 
+func TestADelayedSendThatIsADuplicateWhenDueBecomesADeadLetter(t *testing.T) {
+	f := setup(t)
+	f.keys = envelope.NewKeyring(key(t, "a"))
+	m := f.mover()
+	f.configure("q", `encryption_enabled = TRUE`)
+	f.exec(`SELECT queen.grant_application(current_user, allow_plaintext => true)`)
+	f.exec(`SELECT queen.send('q', '1', transaction_id => 'stored')`)
+	require.Equal(t, Report{Moved: 1}, f.once(m))
+	f.exec(`SELECT queen.send('q', '2', transaction_id => 'staged')`)
+	f.exec(`SELECT queen.send('q', to_jsonb(n), transaction_id => id, deliver_at => now() + INTERVAL '1 minute')
+		FROM (VALUES (3, 'new'), (8, 'stored'), (4, NULL), (9, 'staged'), (5, 'last')) AS v (n, id)`)
+	f.exec(`UPDATE queen.log_staged_delayed SET deliver_at = now()`)
+
+	require.Equal(t, Report{Promoted: 5, Moved: 4, DeadLettered: 2}, f.until(m, 0))
+	require.Equal(t, numbers(5), f.payloads("q", "Default"))
+	require.Equal(t, []string{"staged", "stored"}, value[[]string](f, `SELECT array_agg(transaction_id ORDER BY transaction_id) FROM queen.log_dlq
+		WHERE consumer_group = '__send__' AND key_id IS NOT NULL AND error LIKE 'duplicate:%'`))
+}
+
 // The watermark that goes to SQL covers the whole window, also after the window has grown.
 func TestTheWindowIsNotScannedUnderTheLock(t *testing.T) {
 	f := setup(t)
@@ -193,7 +213,7 @@ func TestPlansDoNotScanTheTables(t *testing.T) {
 		f.exec(`SELECT queen.log_staged_probe_v1(), queen.log_staged_promote_v1(10, 1000), queen.log_staged_dlq_v1(0::SMALLINT, -1, '1', NULL, '')`)
 		f.exec(`SELECT queen.log_staged_move_v1(ARRAY[$1::UUID], '{q}', '{Default}', '{0}', NULL, NULL, NULL, NULL, NULL, NULL, NULL,
 				ARRAY[queen.log_staged_shard_v1('q', 'Default')], ARRAY[count(*)::INT], array_agg(r_place), array_agg(r_id), array_agg(1), FALSE)
-			FROM queen.log_staged_read_v1(ARRAY[queen.log_staged_shard_v1('q', 'Default')], 10, 1000, ARRAY[$1::UUID], '{other}', '{p}')`, store.DefaultTenant())
+			FROM queen.log_staged_read_v2(ARRAY[queen.log_staged_shard_v1('q', 'Default')], 10, 1000, ARRAY[$1::UUID], '{other}', '{p}')`, store.DefaultTenant())
 		return value[int](f, read) - before
 	}
 	for _, prepare := range []string{`SELECT`, `ANALYZE queen.log_staged, queen.log_staged_delayed`} {

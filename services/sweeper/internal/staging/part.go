@@ -3,6 +3,7 @@ package staging
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -20,6 +21,10 @@ import (
 
 // windowsMax is the number of queues whose dedup windows a Mover remembers.
 const windowsMax = 4096
+
+// errDelayedDuplicate is the error of a dead letter.
+var errDelayedDuplicate = errors.New("duplicate: when this delayed message was due, its partition already had its transaction id " +
+	"within the dedup window; redrive it only if it is meant to be handled as well, and give such messages new ids")
 
 type queueKey struct {
 	tenant uuid.UUID
@@ -146,6 +151,9 @@ func (m *Mover) pack(ctx context.Context, p *part) error {
 	p.messages = p.messages[:0]
 	for _, r := range p.rows[:p.take] {
 		if seen[r.Txn] || p.known != nil && p.known[transactionID(r)] {
+			if r.ReportDuplicate {
+				return errDelayedDuplicate
+			}
 			continue
 		}
 		if r.Txn != "" && windowed {

@@ -86,7 +86,7 @@ func TestTheSharesAreFoundWithoutReadingTheBulk(t *testing.T) {
 		defer f.exec(`COMMIT`)
 		const read = `SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_xact_user_tables WHERE relname IN ('log_staged', 'log_staged_delayed')`
 		before := value[int](f, read)
-		f.exec(`SELECT queen.log_staged_promote_v1(10, 1000), count(*) FROM queen.log_staged_read_v1('{0}', 10, 1000, NULL, NULL, NULL)`)
+		f.exec(`SELECT queen.log_staged_promote_v1(10, 1000), count(*) FROM queen.log_staged_read_v2('{0}', 10, 1000, NULL, NULL, NULL)`)
 		return value[int](f, read) - before
 	}
 	for _, prepare := range []string{`SELECT`, `ANALYZE queen.log_staged, queen.log_staged_delayed`} {
@@ -135,7 +135,7 @@ func TestADeletionDiscardsOnlyWhatWasCommittedBeforeIt(t *testing.T) {
 	f.exec(`SELECT queen.send('q', '"old"', 'read'), queen.send('other', '1')`)
 	read, _, err := m.Store.StagedRead(t.Context(), store.Shards(0), nil, m.limit)
 	require.NoError(t, err)
-	f.exec(`SELECT queen.send('q', '"old"'), queen.send('q', '"old"', deliver_at => now() + INTERVAL '1 hour') FROM generate_series(1, 5100)`)
+	f.exec(`SELECT queen.send('q', '"old"'), queen.send('q', '"old"', 'p', 't' || n, NULL, now() + INTERVAL '1 hour') FROM generate_series(1, 5100) AS n`)
 	unlock := f.begin(`SELECT FROM queen.log_staged WHERE partition = 'read' FOR UPDATE`)
 	f.exec(`SELECT queen.delete_queue_v1('q')`)
 	unlock()
@@ -144,7 +144,9 @@ func TestADeletionDiscardsOnlyWhatWasCommittedBeforeIt(t *testing.T) {
 	require.NotContains(t, value[string](f, `SELECT queen.staging_backlog_v1($1, 100000, 10)::TEXT`, store.DefaultTenant()), `"q"`)
 
 	commitLate()
-	f.exec(`SELECT queen.send('q', '"new"'), queen.send('q', '"later"', deliver_at => now() + INTERVAL '1 hour')`)
+	// The id of a message that is about to be discarded is free.
+	id := value[string](f, `SELECT min(txn) FROM queen.log_staged_delayed`)
+	f.exec(`SELECT queen.send('q', '"new"'), queen.send('q', '"later"', 'p', $1, NULL, now() + INTERVAL '1 hour')`, id)
 	require.NoError(t, (&move{Mover: m}).run(t.Context(), group(read)))
 	f.until(m, 0)
 	require.Equal(t, `"late" "new"`, f.payloads("q", "Default"))

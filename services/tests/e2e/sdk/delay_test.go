@@ -1,6 +1,7 @@
 package sdk
 
 import (
+	"net/http"
 	"testing"
 	"time"
 
@@ -47,4 +48,29 @@ func TestEveryCallHonoursOrRejectsADelay(t *testing.T) {
 	_, err = c.Push(ctx, client.Outgoing{Queue: "later", Payload: 1, Delay: time.Microsecond})
 	require.NoError(t, err)
 	require.Equal(t, "1", string(popOne(t, c, "later").Data))
+}
+
+func TestSendingAMessageAgainForLaterUnderItsIDLosesNothing(t *testing.T) {
+	t.Parallel()
+	b := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1}).Broker
+	c, ctx := connect(t, b), t.Context()
+	application := b.DB.Application(t, harness.DefaultTenant).URL()
+	job := client.Outgoing{Queue: "jobs", TransactionID: "job-1", Payload: "resize"}
+	_, err := c.Push(ctx, job)
+	require.NoError(t, err)
+	require.NoError(t, inPgx(ctx, application, func(tx client.Tx) error {
+		id, err := c.SendTxAfter(ctx, tx, time.Minute, job)
+		require.NoError(t, err)
+		require.NotEmpty(t, id)
+		id, err = c.SendTxAfter(ctx, tx, time.Minute, job)
+		require.NoError(t, err)
+		require.Empty(t, id, "the first one waits")
+		return c.AckTx(ctx, tx, popOne(t, c, "jobs"))
+	}))
+	b.DB.Exec(t, `UPDATE queen.log_staged_delayed SET deliver_at = now()`)
+
+	harness.Eventually(t, time.Minute, "it is a dead letter", func() bool { return len(b.DLQ(t, "jobs", "&consumerGroup=__send__")) == 1 })
+	replayed := b.Post(t, "/api/v1/dlq/"+b.DLQ(t, "jobs", "")[0].ID+"/replay", `{}`)
+	require.Equal(t, http.StatusOK, replayed.Status, replayed)
+	require.Equal(t, `"resize"`, string(popOne(t, c, "jobs").Data))
 }

@@ -3,7 +3,7 @@ import type { Schema } from "../../api/client";
 const staged = {
   name: "Staged message",
   explanation:
-    "This message from a delayed push, queen.send or a schedule could not be stored. Correct the cause, and then redrive it.",
+    "This message from a delayed push, queen.send or a schedule could not be stored. Correct the cause, and then redrive it. Redrive a duplicate only if it is meant to be handled as well.",
   redrivable: true,
 };
 
