@@ -105,15 +105,18 @@ func TestACommandThatNamesAMissingQueueFailsAndCreatesNone(t *testing.T) {
 }
 
 // No sweeper runs, so none of these queues is created.
-func TestAQueueWhoseFirstMessageIsOnItsWayCanBeRead(t *testing.T) {
+func TestAQueueWhoseFirstMessageIsOnItsWayIsNotCalledMissing(t *testing.T) {
 	t.Parallel()
 	o := orders{ownBroker(t), t}
 	o.sh("timer set timed k 1 --in 1h", 0)
 	o.sh("schedule set scheduled k 1 --every 1h", 0)
 	o.broker.DB.Exec(t, `SELECT queen.send('staged', '1')`)
 	for _, queue := range []string{"timed", "scheduled", "staged"} {
+		o.sh("queue delete "+queue+" --yes", 1, "does not exist yet")
 		o.sh("tail "+queue, 0)
 		o.sh("pop "+queue+" --wait=false", 4)
+		o.sh("queue delete "+queue+" --yes", 0)
+		o.sh("queue delete "+queue+" --yes", 1, "does not exist;")
 	}
 }
 
