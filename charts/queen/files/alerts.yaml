@@ -79,8 +79,8 @@ groups:
             4. Dead letters of the group __timer__ cannot be replayed. Fix the timer's queue or payload, and schedule
                it again.
             5. Dead letters of the group __send__ come from queen.send, a delayed push or a schedule, and never reached the log. Fix
-               the cause and replay them. If the error begins with "duplicate", the queue has had a message with that id: ask
-               the sender whether this one is meant to be handled as well, and otherwise delete it.
+               the cause and replay them. If the error is "duplicate transaction id", first ask
+               the sender whether the message is meant to be handled as well, and otherwise delete it.
   - name: queen-webhooks
     rules:
       - alert: QueenWebhookFailing

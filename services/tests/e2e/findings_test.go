@@ -111,6 +111,23 @@ func TestFindingsNameAHaltedPartitionAndShortenItsError(t *testing.T) {
 	require.Equal(t, `Partition "p": x`+strings.Repeat("é", 149)+"…", found[1].Detail)
 }
 
+func TestFindingsWarnBeforeARedriveOfDelayedDuplicates(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t)
+	harness.StartSweeper(t, b.DB)
+	b.PushTogether(t, "failed", "p", 1)
+	b.AckOK(t, "g", b.Pop(t, "failed", "consumerGroup=g").Acks("dlq")...)
+	b.DB.ExecAsApplication(t, `SELECT queen.send('sent', '1', 'p', 'id', NULL, now()) FROM generate_series(1, 2)`)
+	harness.Eventually(t, time.Minute, "the second one is a dead letter", func() bool { return len(b.DLQ(t, "sent", "")) == 1 })
+	warned := map[string]bool{}
+	for _, f := range freshFindings(t, b.Client, "").Findings {
+		if f.Kind == "dead-letters" {
+			warned[f.Queue] = strings.Contains(f.Advice, "duplicate transaction id")
+		}
+	}
+	require.Equal(t, map[string]bool{"failed": false, "sent": true}, warned)
+}
+
 func TestFindingsStayBoundedWithManyQueues(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)

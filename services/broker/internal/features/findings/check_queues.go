@@ -10,6 +10,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // retentionPartitions limits the partitions that the retention check examines, the oldest first.
@@ -64,12 +65,23 @@ func (c *checker) deadLetters(ctx context.Context) error {
 	queues, err := readQueues[queue](ctx, c, "dead letters", func(ctx context.Context) (store.RawJSON, error) {
 		return c.Store.DLQSummary(ctx, store.DLQFilter{Tenant: c.tenant, Limit: maxQueues}, 0)
 	})
+	if err != nil || len(queues) == 0 {
+		return err
+	}
+	unsent, err := readQueues[queue](ctx, c, "dead letters of staged messages", func(ctx context.Context) (store.RawJSON, error) {
+		return c.Store.DLQSummary(ctx, store.DLQFilter{Tenant: c.tenant, ConsumerGroup: settle.SendGroup, Limit: maxQueues}, 0)
+	})
 	for _, q := range queues {
-		c.add(Finding{
+		f := Finding{
 			Kind: "dead-letters", Severity: Warning, Queue: q.Queue,
 			Problem: fmt.Sprintf("Queue %q has %s.", q.Queue, counted(q.Count, "dead letter")),
 			Advice:  fmt.Sprintf("See why with `queenctl dlq list --queue %s`. After a repair, send them to their groups again with `queenctl dlq redrive %[1]s`.", arg(q.Queue)),
-		})
+		}
+		if slices.ContainsFunc(unsent, func(u queue) bool { return u.Queue == q.Queue }) {
+			f.Advice += " Before that, check those of the group __send__. One with the error \"duplicate transaction id\" may repeat " +
+				"a message that was handled, and `queenctl dlq drain` deletes it."
+		}
+		c.add(f)
 	}
 	return err
 }
