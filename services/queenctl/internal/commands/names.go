@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,6 +88,18 @@ func unknownf(format string, args ...any) error {
 
 func (a *app) unknownQueue(ctx context.Context, name string) error {
 	return usagef("queue %q does not exist; %s", name, a.suggestQueue(ctx, name))
+}
+
+// missingQueue is unknownQueue for a name that may be waiting for its first message.
+func (a *app) missingQueue(ctx context.Context, name string) error {
+	switch inUse, err := a.queueInUse(ctx, name); {
+	case err != nil:
+		return err
+	case inUse:
+		return usagef("queue %q does not exist yet, but it has timers, schedules or staged messages, which create it when they are due; "+
+			"to create it now, run 'queenctl queue configure'", name)
+	}
+	return a.unknownQueue(ctx, name)
 }
 
 // suggestQueue returns advice for an unknown name.
@@ -234,12 +247,15 @@ func (a *app) checkQueueOfNewGroup(ctx context.Context, scope client.Scope) erro
 
 // explainNotFound replaces a 404 by an error that says which name is unknown.
 func (a *app) explainNotFound(ctx context.Context, scope client.Scope, err error) error {
-	if errors.Is(err, client.ErrNotFound) {
-		if unknown := a.checkNames(ctx, scope); unknown != nil {
-			return unknown
+	if !errors.Is(err, client.ErrNotFound) {
+		return err
+	}
+	if scope.Queue != "" {
+		if exists, lookupErr := a.queueExists(ctx, scope.Queue); lookupErr == nil && !exists {
+			return a.missingQueue(ctx, scope.Queue)
 		}
 	}
-	return err
+	return cmp.Or(a.checkNames(ctx, scope), err)
 }
 
 // liveGroupsRoute lists the groups of all queues. Unlike the paged list, it is never cached.

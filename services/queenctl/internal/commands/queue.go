@@ -226,13 +226,7 @@ func newQueueDelete(a *app) *cobra.Command {
 			a.warnStillPolling(deleted.PollingGroups)
 			return a.out.Result(deleted.Raw, "Deleted queue %q.", args[0])
 		}
-		if inUse, err := a.queueInUse(cmd.Context(), args[0]); err != nil {
-			return err
-		} else if inUse {
-			return usagef("queue %q does not exist yet, and nothing was deleted, but timers, schedules or staged messages will create it; "+
-				"to delete those, create it with 'queenctl queue configure' and delete it again", args[0])
-		}
-		return a.unknownQueue(cmd.Context(), args[0])
+		return a.missingQueue(cmd.Context(), args[0])
 	}
 	return cmd
 }

@@ -113,6 +113,7 @@ func TestAQueueWhoseFirstMessageIsOnItsWayIsNotCalledMissing(t *testing.T) {
 	o.broker.DB.Exec(t, `SELECT queen.send('staged', '1')`)
 	for _, queue := range []string{"timed", "scheduled", "staged"} {
 		o.sh("queue delete "+queue+" --yes", 1, "does not exist yet")
+		o.sh("status "+queue, 1, "does not exist yet")
 		o.sh("tail "+queue, 0)
 		o.sh("pop "+queue+" --wait=false", 4)
 		o.sh("queue delete "+queue+" --yes", 0)
