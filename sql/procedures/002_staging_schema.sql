@@ -75,7 +75,7 @@ CREATE INDEX IF NOT EXISTS idx_log_staged_delayed_queue
 -- A delayed push or queen.send finds a waiting message with its id here.
 CREATE INDEX IF NOT EXISTS idx_log_staged_delayed_txn ON queen.log_staged_delayed (hashtextextended("partition" || txn, 0)) WHERE txn IS NOT NULL;
 
--- Set for a delayed message of queen.send, whose sender cannot know whether its id is in the dedup window. If it is a
+-- Set for a queen.send with deliver_at, whose sender cannot know whether its id is in the dedup window. If it is a
 -- duplicate when it is due, it becomes a dead letter instead of being dropped.
 ALTER TABLE queen.log_staged ADD COLUMN IF NOT EXISTS report_duplicate BOOLEAN NOT NULL DEFAULT FALSE;
 ALTER TABLE queen.log_staged_delayed ADD COLUMN IF NOT EXISTS report_duplicate BOOLEAN NOT NULL DEFAULT FALSE;

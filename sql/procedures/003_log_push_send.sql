@@ -89,6 +89,9 @@ BEGIN
         PERFORM queen.application_require_plaintext_v1(p_caller, queue);
     END IF;
 
+    -- Stored ids are not checked here. Only the services can hash an id, and without their watermarks every call would read
+    -- the partition's whole dedup window. The sweeper reports such a duplicate instead. It also does if deliver_at has passed,
+    -- because with now() that depends on how long the caller's transaction has run.
     IF deliver_at > clock_timestamp() THEN
         -- In serializable transactions this lookup would make unrelated senders conflict.
         IF transaction_id IS NOT NULL AND current_setting('transaction_isolation') <> 'serializable' THEN
@@ -100,13 +103,12 @@ BEGIN
                 RETURN NULL;
             END IF;
         END IF;
-        -- Stored ids are not checked here. Only the services can hash an id, and without their watermarks every call
-        -- would read the partition's whole dedup window. The sweeper reports such a duplicate instead.
         INSERT INTO queen.log_staged_delayed (deliver_at, tenant_id, message_id, queue, "partition", txn, payload, headers, report_duplicate)
         VALUES (deliver_at, v_tenant, v_id, queue, "partition", transaction_id, v_payload, headers, TRUE);
     ELSE
-        INSERT INTO queen.log_staged (shard, tenant_id, message_id, queue, "partition", txn, payload, headers)
-        VALUES (queen.log_staged_shard_v1(queue, "partition"), v_tenant, v_id, queue, "partition", transaction_id, v_payload, headers);
+        INSERT INTO queen.log_staged (shard, tenant_id, message_id, queue, "partition", txn, payload, headers, report_duplicate)
+        VALUES (queen.log_staged_shard_v1(queue, "partition"), v_tenant, v_id, queue, "partition", transaction_id, v_payload, headers,
+                deliver_at IS NOT NULL);
     END IF;
     RETURN v_id;
 END

@@ -49,7 +49,8 @@ def test_a_handler_that_has_not_run_completes_nothing():
 
 def test_a_recorder_keeps_pushes_and_rejects_other_calls():
     queen = Recorder()
-    queen.push("a", 1, delay=2, headers={"h": "v"})
+    queen.push("a", 1, delay=2, headers={"h": "v"}, transaction_id="t")
+    assert queen.send_tx(None, "a", 1, delay=2, transaction_id="t") is None
     queen.send_tx(None, "b", 2)
     with pytest.raises(ZeroDivisionError), queen.transaction() as tx:
         tx.push("c", 3) or 1 / 0

@@ -58,9 +58,10 @@ export class Recorder extends Queen {
     });
   }
 
-  override async sendTx(_tx: unknown, queue: string, data: unknown, options: PushOptions = {}): Promise<string> {
+  override async sendTx(_tx: unknown, queue: string, data: unknown, options: PushOptions = {}): Promise<string | null> {
     checkOptions("sendTx", options, PUSH_OPTIONS);
-    return (await this.push(queue, data, options)).id;
+    const { id, status } = await this.push(queue, data, options);
+    return status === "duplicate" && (options.delayMs || options.deliverAt) ? null : id;
   }
 
   override ackTx(_tx: unknown, message: Message): Promise<void> {

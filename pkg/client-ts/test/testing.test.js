@@ -72,6 +72,7 @@ test("a Recorder keeps pushes and SQL sends", async () => {
   await queen.push("a", 1, { transactionId: 1, partition: "p", headers: { h: "1" }, delayMs: 5 });
   await queen.pushMany("b", [{ data: 2, transactionId: 2, deliverAt }]);
   await queen.sendTx(null, "c", 3, { transactionId: 3 });
+  assert.equal(await queen.sendTx(null, "a", 1, { transactionId: 1, partition: "p", delayMs: 5 }), null);
   assert.deepEqual(queen.messages, [
     { queue: "a", partition: "p", transactionId: "1", data: 1, headers: { h: "1" }, delayMs: 5 },
     { queue: "b", partition: "Default", transactionId: "2", data: 2, deliverAt },

@@ -18,7 +18,7 @@ from . import _check as check
 from ._async import AsyncQueen
 from ._json import decode, parse_time
 from ._message import Message, origin
-from ._outgoing import PushOptions
+from ._outgoing import PushOptions, PushResult
 from ._queen import Queen
 
 if TYPE_CHECKING:
@@ -152,6 +152,10 @@ class _Recording(httpx.BaseTransport):
         return ids | {"status": "duplicate" if duplicate else "queued", "duplicate": duplicate}
 
 
+def _sent(result: PushResult, options: PushOptions) -> str | None:
+    return None if result.status == "duplicate" and (options.get("delay") or options.get("deliver_at")) else result.id
+
+
 class Recorder(Queen):
     """A client that needs no broker and no database.
 
@@ -165,8 +169,8 @@ class Recorder(Queen):
         super().__init__(transport=recording)
         self.messages, self.operations = recording.messages, recording.operations
 
-    def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str:
-        return self.push(queue, data, **options).id
+    def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str | None:
+        return _sent(self.push(queue, data, **options), options)
 
     def ack_tx(self, connection: object, message: Message) -> None:
         origin(message)
@@ -180,8 +184,8 @@ class AsyncRecorder(AsyncQueen):
         super().__init__(transport=recording)
         self.messages, self.operations = recording.messages, recording.operations
 
-    async def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str:
-        return (await self.push(queue, data, **options)).id
+    async def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str | None:
+        return _sent(await self.push(queue, data, **options), options)
 
     async def ack_tx(self, connection: object, message: Message) -> None:
         origin(message)

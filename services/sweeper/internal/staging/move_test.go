@@ -12,8 +12,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -143,11 +143,12 @@ func TestADelayedSendThatIsADuplicateWhenDueBecomesADeadLetter(t *testing.T) {
 	f.exec(`SELECT queen.send('q', to_jsonb(n), transaction_id => id, deliver_at => now() + INTERVAL '1 minute')
 		FROM (VALUES (3, 'new'), (8, 'stored'), (4, NULL), (9, 'staged'), (5, 'last')) AS v (n, id)`)
 	f.exec(`UPDATE queen.log_staged_delayed SET deliver_at = now()`)
+	f.exec(`SELECT queen.send('q', '7', transaction_id => 'stored', deliver_at => now() - INTERVAL '1 second')`)
 
-	require.Equal(t, Report{Promoted: 5, Moved: 4, DeadLettered: 2}, f.until(m, 0))
+	require.Equal(t, Report{Promoted: 5, Moved: 4, DeadLettered: 3}, f.until(m, 0))
 	require.Equal(t, numbers(5), f.payloads("q", "Default"))
-	require.Equal(t, []string{"staged", "stored"}, value[[]string](f, `SELECT array_agg(transaction_id ORDER BY transaction_id) FROM queen.log_dlq
-		WHERE consumer_group = '__send__' AND key_id IS NOT NULL AND error LIKE 'duplicate:%'`))
+	require.Equal(t, []string{"staged", "stored", "stored"}, value[[]string](f, `SELECT array_agg(transaction_id ORDER BY transaction_id) FROM queen.log_dlq
+		WHERE consumer_group = '__send__' AND key_id IS NOT NULL AND error LIKE 'duplicate transaction id%'`))
 }
 
 // The watermark that goes to SQL covers the whole window, also after the window has grown.

@@ -23,8 +23,8 @@ import (
 const windowsMax = 4096
 
 // errDelayedDuplicate is the error of a dead letter.
-var errDelayedDuplicate = errors.New("duplicate: when this delayed message was due, its partition already had its transaction id " +
-	"within the dedup window; redrive it only if it is meant to be handled as well, and give such messages new ids")
+var errDelayedDuplicate = errors.New("duplicate transaction id: the partition already had it when this delayed message was due; " +
+	"redrive the message only if it is meant to be handled as well, and send such messages with new ids")
 
 type queueKey struct {
 	tenant uuid.UUID
