@@ -19,8 +19,8 @@ require (
 	github.com/prometheus/client_model v0.6.3
 	github.com/prometheus/common v0.72.0
 	github.com/prometheus/otlptranslator v1.0.0
-	github.com/queenmq/queen/pkg/client v0.0.0-20270105182436-26faa559cff1
-	github.com/queenmq/queen/sql v0.0.0-20270105182436-26faa559cff1
+	github.com/queenmq/queen/pkg/client v0.0.0-20270106144049-387a82c7b0e9
+	github.com/queenmq/queen/sql v0.0.0-20270106144049-387a82c7b0e9
 	github.com/robfig/cron/v3 v3.0.1
 	github.com/stretchr/testify v1.12.1
 	github.com/zeebo/xxh3 v1.1.0

@@ -33,8 +33,8 @@ require (
 	github.com/prometheus/common v0.72.0 // indirect
 	github.com/prometheus/otlptranslator v1.0.0 // indirect
 	github.com/prometheus/procfs v0.22.0 // indirect
-	github.com/queenmq/queen/pkg/client v0.0.0-20270105182436-26faa559cff1 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20270105182436-26faa559cff1 // indirect
+	github.com/queenmq/queen/pkg/client v0.0.0-20270106144049-387a82c7b0e9 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20270106144049-387a82c7b0e9 // indirect
 	github.com/robfig/cron/v3 v3.0.1 // indirect
 	github.com/xi2/xz v0.0.0-20171230120015-48954b6210f8 // indirect
 	go.opentelemetry.io/auto/sdk v1.2.1 // indirect

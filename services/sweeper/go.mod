@@ -57,8 +57,8 @@ require (
 	github.com/prometheus/common v0.72.0 // indirect
 	github.com/prometheus/otlptranslator v1.0.0 // indirect
 	github.com/prometheus/procfs v0.22.0 // indirect
-	github.com/queenmq/queen/pkg/client v0.0.0-20270105182436-26faa559cff1 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20270105182436-26faa559cff1 // indirect
+	github.com/queenmq/queen/pkg/client v0.0.0-20270106144049-387a82c7b0e9 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20270106144049-387a82c7b0e9 // indirect
 	github.com/robfig/cron/v3 v3.0.1 // indirect
 	github.com/sean-/seed v0.0.0-20170313163322-e2103e2c3529 // indirect
 	github.com/valyala/bytebufferpool v1.0.0 // indirect

@@ -26,7 +26,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20270105182436-26faa559cff1 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20270106144049-387a82c7b0e9 // indirect
 )
 
 require (
@@ -97,7 +97,7 @@ require (
 	github.com/prometheus/otlptranslator v1.0.0 // indirect
 	github.com/prometheus/procfs v0.22.0 // indirect
 	github.com/prometheus/sigv4 v0.5.0 // indirect
-	github.com/queenmq/queen/pkg/client v0.0.0-20270105182436-26faa559cff1
+	github.com/queenmq/queen/pkg/client v0.0.0-20270106144049-387a82c7b0e9
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.1
 	github.com/sirupsen/logrus v1.10.1 // indirect
 	github.com/tidwall/match v1.2.0 // indirect
