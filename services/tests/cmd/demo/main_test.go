@@ -63,7 +63,7 @@ func TestTwoRunsLeaveEachProblemOnce(t *testing.T) {
 	var staged struct{ Ready, Delayed int }
 	b.Get(t, "/api/v1/staging").Into(t, &staged)
 	require.Equal(t, 2*seedRounds, staged.Ready)
-	require.Equal(t, 2*dueDates, staged.Delayed)
+	require.Equal(t, dueDates, staged.Delayed, "those of the second run are duplicates")
 
 	require.NoError(t, fillLarge(t.Context(), newClient(b.URL), 4, 40))
 	require.Len(t, b.Get(t, "/api/v1/resources/queues/store-000.orders").Object(t)["partitions"], 25)
