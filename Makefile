@@ -5,15 +5,15 @@ SHELL       := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 
-MODULES  := sql pkg pkg/client services/broker services/internal services/maintainer services/queen services/queenctl services/sweeper services/tests charts/tests
-PACKAGES := $(addsuffix /...,$(addprefix ./,$(MODULES)))
+MODULES  := . pkg/client services/tests charts/tests
+PACKAGES := ./... ./pkg/client/... ./services/tests/... ./charts/tests/...
 BIN      := $(CURDIR)/.bin
 
 # The three services, and queen, which runs all of them in one process for trials.
 SERVICES := broker maintainer sweeper queen
 
 # Packages that are tested in process. go test may cache their results.
-UNIT_PACKAGES = $(filter-out $(TOOL_PACKAGES),$(shell go list $(filter-out ./services/tests/... ./charts/tests/...,$(PACKAGES))))
+UNIT_PACKAGES = $(filter-out $(TOOL_PACKAGES),$(shell go list ./... ./pkg/client/...))
 
 # The code that starts PostgreSQL for tests and trials, the harness, and the load generators.
 TOOL_PACKAGES = $(shell go list ./pkg/pglocal ./pkg/pgtest ./services/tests/cmd/... ./services/tests/internal/...)
@@ -71,7 +71,7 @@ PLAINTEXT_TESTS := WithoutAKey WithoutTheKey ADumpHolds ADeletedQueueEncrypts Wa
 	ConfigureOfAPushedQueue ConfigureMergeKeeps ConfigureEchoes SpoolDuringMaintenance DeadLetterWithManyValues TestTraces$$
 PLAINTEXT_PATTERN := $(subst $() ,|,$(PLAINTEXT_TESTS))
 
-# The pattern skips the tags of Go modules, such as services/queen/v1.2.3.
+# The pattern skips the tags of Go modules, such as pkg/client/v1.2.3.
 VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --always --dirty 2>/dev/null || echo devel)
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
 
@@ -104,9 +104,8 @@ BUILDERS := $(IMAGE) $(PACKAGER)
 COMPARE    := services/tests/compare
 STANDALONE := $(BUILDERS) $(COMPARE)
 
-# The modules for `go install` require their siblings at a commit instead of replacing them, so
-# `make pin` tidies them.
-UNPINNED_MODULES := $(filter-out services/queen services/queenctl,$(MODULES))
+# Runs a command outside the workspace. Go then fetches the pinned SDK from this checkout's history.
+MIRROR := go run ./services/tests/cmd/mirror
 
 CHART       := charts/queen
 CHART_TOOLS := $(addprefix $(BIN)/,helm helm-unittest helm-docs)
@@ -205,7 +204,7 @@ fmt: $(GOLANGCI) ## Format the Go code
 
 .PHONY: tidy
 tidy: ## Tidy the go.mod files
-	@for m in $(UNPINNED_MODULES) $(STANDALONE); do echo "tidy $$m"; (cd $$m && GOWORK=off go mod tidy); done
+	@for m in $(MODULES) $(STANDALONE); do echo "tidy $$m"; $(MIRROR) go -C $$m mod tidy; done
 
 .PHONY: lint
 lint: $(GOLANGCI) $(BIN)/actionlint ## Run golangci-lint, including go vet and the import rules, and actionlint
@@ -213,13 +212,10 @@ lint: $(GOLANGCI) $(BIN)/actionlint ## Run golangci-lint, including go vet and t
 	GOGC=400 GOMEMLIMIT=3GiB $(GOLANGCI) run $(PACKAGES)
 	for m in $(STANDALONE); do (cd $$m && GOWORK=off $(GOLANGCI) run --config $(CURDIR)/.golangci.yml ./...); done
 
-# `go list -export` compiles like `go build`, but does not link the programs.
 .PHONY: verify
-verify: ## Check formatting, go.mod files, and that every module builds on its own
-	@out=$$(find $(MODULES) $(BUILDERS) -name node_modules -prune -o -name '*.go' -exec gofmt -l {} +); [ -z "$$out" ] || { echo "gofmt would change:"; echo "$$out"; exit 1; }
-	@for m in $(UNPINNED_MODULES); do echo "verify $$m"; \
-		(cd $$m && GOWORK=off go mod tidy -diff && GOWORK=off go list -export ./... >/dev/null); done
-	@for m in $(STANDALONE); do echo "verify $$m"; (cd $$m && GOWORK=off go mod tidy -diff); done
+verify: ## Check formatting, go.mod files and the chart's copies
+	@out=$$(git ls-files -z '*.go' | xargs -0 gofmt -l); [ -z "$$out" ] || { echo "gofmt would change:"; echo "$$out"; exit 1; }
+	@for m in $(MODULES) $(STANDALONE); do echo "verify $$m"; $(MIRROR) go -C $$m mod tidy -diff; done
 	@for f in deploy/grafana/queen-*.json; do cmp $$f $(CHART)/files/dashboards/$${f##*/} || exit 1; done
 	@cmp deploy/prometheus/alerts.yaml $(CHART)/files/alerts.yaml
 
@@ -358,7 +354,7 @@ FUZZTIME ?= 30s
 # go test fuzzes one function of one package at a time. A failure does not keep the others from running.
 .PHONY: fuzz
 fuzz: test-binaries ## Run every fuzz test for a short time (FUZZTIME=30s)
-	@found=$$(grep -rEo --include='*_test.go' --exclude-dir=node_modules '^func Fuzz[[:alnum:]_]*' $(MODULES) | sed 's|/[^/]*:func |:|' | sort -u); \
+	@found=$$(grep -rEo --include='*_test.go' --exclude-dir=node_modules '^func Fuzz[[:alnum:]_]*' pkg services | sed 's|/[^/]*:func |:|' | sort -u); \
 	failed=; for f in $$found; do echo "fuzz $$f"; \
 		$(WITH_BINARIES) $(GO_TEST) -run '^$$' -fuzz "^$${f#*:}\$$" -fuzztime $(FUZZTIME) ./$${f%:*} || failed+=" $$f"; done; \
 	[ -z "$$failed" ] || { echo "failed:$$failed" >&2; exit 1; }
@@ -458,9 +454,9 @@ install-test: $(BIN)/packager $(LIBRARY_TOOLS) ## Install the release files and 
 	QUEEN_TEST_ARCHIVE=$(ARCHIVE) $(GO_TEST) -count=1 ./services/tests/e2e/install
 
 .PHONY: pin
-pin: ## Make the installable modules require their siblings at the last commit
-	go run ./services/tests/cmd/pin
-	cd $(COMPARE) && GOWORK=off go mod tidy
+pin: ## After a commit that changes the Go SDK, make the server's module require that commit
+	$(MIRROR) go get github.com/queenmq/queen/pkg/client@$(COMMIT)
+	@$(MAKE) --no-print-directory tidy
 
 $(BIN)/image: $(wildcard $(IMAGE)/*.go) $(IMAGE)/go.mod $(IMAGE)/go.sum
 	@mkdir -p $(BIN)

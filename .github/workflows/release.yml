@@ -75,16 +75,30 @@ jobs:
 
       # Go finds the versions of a module in a subfolder under tags with that folder as their prefix.
       # A tag exists already if this job is repeated.
-      - name: Tag the modules for go get and go install
+      - name: Tag the Go SDK
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
           commit=$(git rev-parse HEAD)
-          for module in pkg/client services/queen services/queenctl; do
-            tagged=$(gh api "repos/$GITHUB_REPOSITORY/git/ref/tags/$module/$TAG" --jq .object.sha) || tagged=
-            if [ "$tagged" != "$commit" ]; then
-              gh api "repos/$GITHUB_REPOSITORY/git/refs" -f ref="refs/tags/$module/$TAG" -f sha="$commit"
-            fi
+          tagged=$(gh api "repos/$GITHUB_REPOSITORY/git/ref/tags/pkg/client/$TAG" --jq .object.sha) || tagged=
+          if [ "$tagged" != "$commit" ]; then
+            gh api "repos/$GITHUB_REPOSITORY/git/refs" -f ref="refs/tags/pkg/client/$TAG" -f sha="$commit"
+          fi
+
+      # Up to 0.4.0 the two programs were modules of their own, and go install prefers the longest module
+      # path whose latest version has the package. An empty last version sends it to the module at the top.
+      - name: End the former modules of queen and queenctl
+        if: ${{ !contains(github.ref_name, '-') }}
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          api=repos/$GITHUB_REPOSITORY/git
+          for module in services/queen services/queenctl; do
+            if gh api "$api/ref/tags/$module/v0.4.99" --silent; then continue; fi
+            tree=$(gh api "$api/trees" -f "tree[][path]=$module/go.mod" -f 'tree[][mode]=100644' -f 'tree[][type]=blob' \
+              -f "tree[][content]=module github.com/queenmq/queen/$module" --jq .sha)
+            commit=$(gh api "$api/commits" -f message="End the module $module" -f tree="$tree" --jq .sha)
+            gh api "$api/refs" -f ref="refs/tags/$module/v0.4.99" -f sha="$commit"
           done
 
       - name: Publish the release

@@ -170,7 +170,7 @@ func TestTheSameSourceGivesTheSameDigest(t *testing.T) {
 		t.Skip("builds the images several times: run make test-long")
 	}
 	elsewhere := t.TempDir()
-	for _, part := range []string{"go.work", "go.work.sum", "sql", "pkg", "services", "charts/tests"} {
+	for _, part := range []string{"go.mod", "go.sum", "go.work", "go.work.sum", "sql", "pkg", "services", "charts/tests"} {
 		copyTo(t, elsewhere, part)
 	}
 	one := []string{"-platforms", host, "queenmq/queen-sweeper=" + prefix + "services/sweeper"}

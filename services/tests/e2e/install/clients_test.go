@@ -38,13 +38,8 @@ func installQueenctl(t *testing.T, commit string, env []string) string {
 	t.Helper()
 	program := goInstall(t, "queenctl", commit, env)
 	require.Contains(t, run(t, t.TempDir(), nil, program, "version", "--short"), commit[:12])
-	modules := linkedModules(t, program)
-	require.Contains(t, modules, sdk)
-	for _, path := range modules {
-		if path != sdk {
-			require.NotContains(t, path, pin.Prefix, "queenctl contains nothing of the server")
-		}
-	}
+	require.Contains(t, linkedModules(t, program), sdk)
+	require.NotContains(t, linkedModules(t, program), "github.com/jackc/pgx/v5", "queenctl contains nothing of the server")
 	return program
 }
 
@@ -59,7 +54,7 @@ func buildOnTheSDK(t *testing.T, commit string, env []string) string {
 
 	graph := run(t, dir, env, "go", "mod", "graph")
 	require.Contains(t, graph, "example.test/user "+sdk+"@")
-	for _, path := range regexp.MustCompile(regexp.QuoteMeta(pin.Prefix)+`[^@\s]+`).FindAllString(graph, -1) {
+	for _, path := range regexp.MustCompile(`github\.com/queenmq/[^@\s]+`).FindAllString(graph, -1) {
 		require.Equal(t, sdk, path, "the module graph has no other module of Queen")
 	}
 	require.NotRegexp(t, `jackc/pgx|labstack/echo|hashicorp/memberlist`, graph, "the module graph has none of the server's libraries")

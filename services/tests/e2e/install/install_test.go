@@ -47,7 +47,7 @@ func goInstall(t *testing.T, name, commit string, env []string) string {
 	return filepath.Join(bin, name)
 }
 
-func TestPinContainsTheChangelog(t *testing.T) {
+func TestThePinnedSDKIsCurrent(t *testing.T) {
 	t.Parallel()
 	require.NoError(t, pin.Check(t.Context(), checkout))
 }
@@ -66,21 +66,6 @@ func TestGoInstall(t *testing.T) {
 	run(t, bin, nil, queen, "broker", "check", d.url)
 	d.exchange(t, queenctl, program)
 	d.stop(t)
-}
-
-func TestAnotherModuleImportsTheSchemaPackage(t *testing.T) {
-	t.Parallel()
-	commit, env := fromGit(t)
-	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(`package main
-
-import "`+pin.Prefix+`pkg/schema"
-
-func main() { println("generation", schema.Generation) }
-`), 0o644))
-	run(t, dir, env, "go", "mod", "init", "example.test/user")
-	run(t, dir, env, "go", "get", pin.Prefix+"pkg/schema@"+commit)
-	require.Regexp(t, `generation \d+$`, run(t, dir, env, "go", "run", "."))
 }
 
 // unpackArchive returns the path of the release archive, and a new folder with its programs.

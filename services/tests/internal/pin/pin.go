@@ -1,8 +1,7 @@
-// Package pin writes and checks the versions at which Queen's modules require each other.
+// Package pin checks the version at which the server's module requires the Go SDK.
 //
-// `go install` rejects a module with replace directives, and `go get` ignores them. A module that
-// is used outside the checkout must therefore require its siblings at a commit that exists: the
-// pinned commit. In the checkout, go.work replaces that version by the working tree.
+// `go install` rejects a module with replace directives, so that version must be a commit that
+// exists: the pinned commit. In the checkout, go.work uses the working tree instead.
 package pin
 
 import (
@@ -10,136 +9,49 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 )
 
-// Prefix is the start of all of Queen's module paths.
+// Prefix is the start of the paths of all of Queen's packages.
 const Prefix = "github.com/queenmq/queen/"
 
-// installable returns the modules for `go install`.
-func installable() []string { return []string{"services/queen", "services/queenctl"} }
-
-// published returns the modules that others install or import and that have siblings. The SDK has none.
-func published() []string { return append(installable(), "pkg") }
+const sdkFolder = "pkg/client"
 
 type module struct{ Path, Version string }
 
-// moduleFile is the part of a go.mod or go.work file that matters here.
-type moduleFile struct {
-	Use     []struct{ DiskPath string }
-	Require []module
-	Replace []struct{ Old module }
-}
-
-// read parses go.mod or go.work in dir. The kind is "mod" or "work".
-func read(ctx context.Context, dir, kind string) (moduleFile, error) {
-	var file moduleFile
-	text, err := run(ctx, dir, nil, "go", kind, "edit", "-json", "go."+kind)
-	if err != nil {
-		return file, err
-	}
-	return file, json.Unmarshal([]byte(text), &file)
-}
-
-func (f moduleFile) siblings() []module {
-	return slices.DeleteFunc(slices.Clone(f.Require), func(m module) bool { return !strings.HasPrefix(m.Path, Prefix) })
-}
-
-// Write pins the checkout in root to its last commit, and returns that commit's pseudo-version.
-func Write(ctx context.Context, root string) (string, error) {
-	changed, err := run(ctx, root, nil, "git", "status", "--porcelain")
-	if err != nil {
-		return "", err
-	}
-	if changed != "" {
-		return "", errors.New("commit these changes first, because the pin would leave them out:\n" + changed)
-	}
-	head, err := run(ctx, root, []string{"TZ=UTC"}, "git", "log", "-1", "--no-show-signature", "--date=format-local:%Y%m%d%H%M%S", "--format=%cd-%H")
-	if err != nil {
-		return "", err
-	}
-	version := "v0.0.0-" + head[:len("yyyymmddhhmmss-")+12]
-
-	mirror, err := os.MkdirTemp("", "queen-pin-")
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = os.RemoveAll(mirror) }()
-	env, err := Mirror(ctx, root, mirror)
-	if err != nil {
-		return "", err
-	}
-	return version, write(ctx, root, version, env)
-}
-
-func write(ctx context.Context, root, version string, env []string) error {
-	work, err := read(ctx, root, "work")
+// Check returns an error unless go.mod in root requires the SDK at a commit that is in the history of
+// the checkout and has today's code. Otherwise an installed binary would differ from the tested one.
+func Check(ctx context.Context, root string) error {
+	text, err := run(ctx, root, nil, "go", "mod", "edit", "-json", "go.mod")
 	if err != nil {
 		return err
 	}
-	workEdit := []string{"work", "edit"}
-	for _, r := range work.Replace {
-		if strings.HasPrefix(r.Old.Path, Prefix) {
-			workEdit = append(workEdit, "-dropreplace="+r.Old.Path+"@"+r.Old.Version)
-		}
+	var file struct {
+		Require []module
+		Replace []struct{ Old module }
 	}
-	for _, dir := range published() {
-		file, err := read(ctx, filepath.Join(root, dir), "mod")
-		if err != nil {
-			return err
-		}
-		for _, m := range file.siblings() {
-			if _, err := run(ctx, filepath.Join(root, dir), env, "go", "mod", "edit", "-require="+m.Path+"@"+version); err != nil {
-				return err
-			}
-			workEdit = append(workEdit, "-replace="+m.Path+"@"+version+"=./"+strings.TrimPrefix(m.Path, Prefix))
-		}
-	}
-	// Tidying records the checksums, and raises the requirements of modules that depend on pkg.
-	for _, use := range work.Use {
-		if _, err := run(ctx, filepath.Join(root, use.DiskPath), env, "go", "mod", "tidy"); err != nil {
-			return err
-		}
-	}
-	_, err = run(ctx, root, nil, "go", append(workEdit, "go.work")...)
-	return err
-}
-
-// Check returns an error unless every installable module is pinned to a commit that is in the history
-// of the checkout and contains the whole changelog. Otherwise an installed binary would lack changes
-// that the changelog announces.
-func Check(ctx context.Context, root string) error {
-	for _, dir := range installable() {
-		if err := check(ctx, root, dir); err != nil {
-			return fmt.Errorf("%s: %w", dir, err)
-		}
-	}
-	return nil
-}
-
-func check(ctx context.Context, root, dir string) error {
-	file, err := read(ctx, filepath.Join(root, dir), "mod")
-	if err != nil {
+	if err := json.Unmarshal([]byte(text), &file); err != nil {
 		return err
 	}
 	if len(file.Replace) > 0 {
-		return fmt.Errorf("go.mod replaces %s, which go install rejects; remove the directive and run make pin", file.Replace[0].Old.Path)
+		return fmt.Errorf("go.mod replaces %s, which go install rejects; remove the directive", file.Replace[0].Old.Path)
 	}
-	for _, m := range file.siblings() {
-		commit := m.Version[strings.LastIndex(m.Version, "-")+1:]
-		if _, err := run(ctx, root, nil, "git", "merge-base", "--is-ancestor", commit, "HEAD"); err != nil {
-			return fmt.Errorf("%s is pinned to %s, which is not in this history; run make pin, or git fetch --unshallow in a shallow clone", m.Path, commit)
-		}
-		newer, err := run(ctx, root, nil, "git", "diff", "--name-only", commit, "--", "CHANGELOG.md")
-		if err != nil {
-			return err
-		}
-		if newer != "" {
-			return fmt.Errorf("%s is pinned to %s, which is older than the newest entry of CHANGELOG.md; commit your work, run make pin, and commit its changes", m.Path, commit)
-		}
+	i := slices.IndexFunc(file.Require, func(m module) bool { return m.Path == Prefix+sdkFolder })
+	if i < 0 {
+		return errors.New("go.mod does not require the Go SDK; run make pin")
+	}
+	version := file.Require[i].Version
+	commit := version[strings.LastIndex(version, "-")+1:]
+	if _, err := run(ctx, root, nil, "git", "merge-base", "--is-ancestor", commit, "HEAD"); err != nil {
+		return fmt.Errorf("the Go SDK is pinned to %s, which is not in this history; run make pin, or git fetch --unshallow in a shallow clone", commit)
+	}
+	changed, err := run(ctx, root, nil, "git", "diff", "--name-only", commit, "--", sdkFolder+"/*.go", sdkFolder+"/go.mod", ":!*_test.go")
+	if err != nil {
+		return err
+	}
+	if changed != "" {
+		return fmt.Errorf("the Go SDK is pinned to %s, and these files have changed since; commit them, run make pin, and commit its changes:\n%s", commit, changed)
 	}
 	return nil
 }

@@ -26,34 +26,26 @@ func TestCheckRejectsAnOutdatedOrUnusablePin(t *testing.T) {
 		git("commit", "--message=change")
 		return git("rev-parse", "--short=12", "HEAD")
 	}
-	pinned := func(dir, hash string) string {
-		return "module " + Prefix + dir + "\nrequire " + Prefix + "pkg/client v0.0.0-20260101000000-" + hash + "\n"
-	}
-	pinTo := func(hash string) {
-		for _, dir := range installable() {
-			put(dir+"/go.mod", pinned(dir, hash))
-		}
-		commit()
+	pinned := func(hash string) string {
+		return "module example.test/server\nrequire " + Prefix + "pkg/client v0.0.0-20260101000000-" + hash + "\n"
 	}
 	git("init")
-	put("CHANGELOG.md", "- one\n")
-	pinTo(commit())
-	put("README.md", "a change that users need not know of\n")
+	put("pkg/client/client.go", "package client\n")
+	put("go.mod", pinned(commit()))
+	for _, name := range []string{"CHANGELOG.md", "services/broker/main.go", "pkg/client/client_test.go", "pkg/client/README.md"} {
+		put(name, "a change that is not compiled into the SDK\n")
+	}
 	commit()
 	require.NoError(t, Check(t.Context(), root))
 
-	put("CHANGELOG.md", "- two\n- one\n")
-	require.ErrorContains(t, Check(t.Context(), root), "older than the newest entry")
-	_, err := Write(t.Context(), root)
-	require.ErrorContains(t, err, "commit these changes first")
+	put("pkg/client/instant/instant.go", "package instant\n")
 	latest := commit()
-	require.ErrorContains(t, Check(t.Context(), root), "older than the newest entry")
-	pinTo(latest)
+	require.ErrorContains(t, Check(t.Context(), root), "pkg/client/instant/instant.go")
+	put("go.mod", pinned(latest))
 	require.NoError(t, Check(t.Context(), root))
 
-	const last = "services/queenctl"
-	put(last+"/go.mod", pinned(last, latest)+"replace "+Prefix+"pkg/client => ../../pkg/client\n")
-	require.ErrorContains(t, Check(t.Context(), root), last+": go.mod replaces "+Prefix+"pkg/client")
-	put(last+"/go.mod", pinned(last, "0123456789ab"))
+	put("go.mod", pinned(latest)+"replace "+Prefix+"pkg/client => ./pkg/client\n")
+	require.ErrorContains(t, Check(t.Context(), root), "go.mod replaces "+Prefix+"pkg/client")
+	put("go.mod", pinned("0123456789ab"))
 	require.ErrorContains(t, Check(t.Context(), root), "not in this history")
 }

@@ -1,3 +1,0 @@
-module github.com/queenmq/queen/sql
-
-go 1.26.0
