@@ -46,7 +46,7 @@ linters:
     sloglint:
       static-msg: true
       no-global: all
-      # The keys of all services stand in pkg/logging.
+      # The keys of all services stand in services/internal/logging.
       no-raw-keys: true
     testifylint:
       # The tests compare bytes and exact numbers where those are the contract.
@@ -69,18 +69,13 @@ linters:
         - name: var-naming
     depguard:
       rules:
-        # services/tests -> services -> pkg -> sql, never back.
+        # services/tests -> a service -> services/internal -> sql, never back.
         sql:
           list-mode: lax
           files: ["**/sql/*.go"]
           deny:
             - {pkg: github.com/queenmq/queen/pkg, desc: "sql imports nothing of the project"}
             - {pkg: github.com/queenmq/queen/services, desc: "sql imports nothing of the project"}
-        pkg:
-          list-mode: lax
-          files: ["**/pkg/**"]
-          deny:
-            - {pkg: github.com/queenmq/queen/services, desc: "pkg never imports a service"}
         # Applications import the SDK, so each of its dependencies becomes theirs.
         sdk:
           list-mode: strict
@@ -98,19 +93,18 @@ linters:
             - github.com/queenmq/queen/services/queenctl
         leaves:
           list-mode: lax
-          files: ["**/pkg/wire/**", "**/pkg/segment/**", "**/pkg/envelope/**", "**/pkg/headers/**", "**/pkg/buildinfo/**", "**/pkg/socket/**", "!$test"]
+          files: ["**/services/internal/wire/**", "**/services/internal/segment/**", "**/services/internal/envelope/**", "**/services/internal/headers/**", "**/services/internal/buildinfo/**", "**/services/internal/socket/**", "!$test"]
           deny:
-            - {pkg: github.com/queenmq/queen/pkg, desc: "leaf packages import no other package of pkg, apart from the cipher and the rules for headers and times"}
+            - {pkg: github.com/queenmq/queen/services, desc: "leaf packages import no other package of the server, apart from the cipher and the rules for headers"}
           allow:
-            - github.com/queenmq/queen/pkg/client/instant
-            - github.com/queenmq/queen/pkg/envelope
-            - github.com/queenmq/queen/pkg/headers
+            - github.com/queenmq/queen/services/internal/envelope
+            - github.com/queenmq/queen/services/internal/headers
         platform:
           list-mode: lax
-          files: ["**/pkg/config/**", "**/pkg/logging/**", "**/pkg/telemetry/**", "**/pkg/lifecycle/**", "**/pkg/opsserver/**", "!$test"]
+          files: ["**/services/internal/config/**", "**/services/internal/logging/**", "**/services/internal/telemetry/**", "**/services/internal/lifecycle/**", "**/services/internal/opsserver/**", "!$test"]
           deny:
-            - {pkg: github.com/queenmq/queen/pkg/schema, desc: "platform packages stay below the domain"}
-            - {pkg: github.com/queenmq/queen/pkg/store, desc: "platform packages stay below the domain"}
+            - {pkg: github.com/queenmq/queen/services/internal/schema, desc: "platform packages stay below the domain"}
+            - {pkg: github.com/queenmq/queen/services/internal/store, desc: "platform packages stay below the domain"}
         broker:
           list-mode: lax
           files: ["**/services/broker/**"]
@@ -197,8 +191,8 @@ linters:
           list-mode: lax
           files: ["**/services/tests/**"]
           deny:
-            - {pkg: github.com/queenmq/queen/pkg/wire, desc: "expected JSON is written by hand"}
-            - {pkg: github.com/queenmq/queen/pkg/store, desc: "the suite drives built binaries"}
+            - {pkg: github.com/queenmq/queen/services/internal/wire, desc: "expected JSON is written by hand"}
+            - {pkg: github.com/queenmq/queen/services/internal/store, desc: "the suite drives built binaries"}
         # The broker's tests must not share a mistake with the SDK.
         harness:
           list-mode: lax
@@ -215,18 +209,18 @@ linters:
         # One place for each library.
         echo:
           list-mode: lax
-          files: ["!**/internal/httpapi/**", "!**/pkg/opsserver/**"]
+          files: ["!**/internal/httpapi/**", "!**/services/internal/opsserver/**"]
           deny:
             - {pkg: github.com/labstack/echo, desc: "echo stays in httpapi and opsserver"}
         pgx:
           list-mode: lax
           files:
-            - "!**/pkg/pgdb/**"
-            - "!**/pkg/schema/**"
-            - "!**/pkg/store/**"
-            - "!**/pkg/pgtest/**"
-            - "!**/pkg/pglocal/**"
-            - "!**/pkg/boot/store.go"
+            - "!**/services/internal/pgdb/**"
+            - "!**/services/internal/schema/**"
+            - "!**/services/internal/store/**"
+            - "!**/services/internal/testing/pgtest/**"
+            - "!**/services/internal/pglocal/**"
+            - "!**/services/internal/boot/store.go"
             - "!**/services/**/store.go"
             - "!**/services/tests/**"
             - "!$test"
@@ -234,25 +228,20 @@ linters:
             - {pkg: github.com/jackc/pgx, desc: "pgx stays in pgdb, schema, store, the test servers and the store.go of a feature"}
         gossip:
           list-mode: lax
-          files: ["!**/pkg/hints/**"]
+          files: ["!**/services/internal/hints/**"]
           deny:
             - {pkg: github.com/hashicorp/memberlist, desc: "gossip stays in hints"}
         codecs:
           list-mode: lax
-          files: ["!**/pkg/segment/**", "!**/services/tests/**", "!$test"]
+          files: ["!**/services/internal/segment/**", "!**/services/tests/**", "!$test"]
           deny:
             - {pkg: github.com/klauspost/compress, desc: "compression stays in segment"}
             - {pkg: github.com/zeebo/xxh3, desc: "hashing stays in segment"}
         testing:
           list-mode: lax
-          files: ["!$test", "!**/pkg/pgtest/**", "!**/pkg/logtest/**", "!**/pkg/*/*test/**", "!**/brokertest/**", "!**/services/tests/**"]
+          files: ["!$test", "!**/services/internal/testing/**", "!**/clienttest/**", "!**/brokertest/**", "!**/services/tests/**"]
           deny:
-            - {pkg: github.com/queenmq/queen/pkg/pgtest, desc: "test support stays in tests"}
-            - {pkg: github.com/queenmq/queen/pkg/logtest, desc: "test support stays in tests"}
-            - {pkg: github.com/queenmq/queen/pkg/config/configtest, desc: "test support stays in tests"}
-            - {pkg: github.com/queenmq/queen/pkg/hints/hintstest, desc: "test support stays in tests"}
-            - {pkg: github.com/queenmq/queen/pkg/worker/workertest, desc: "test support stays in tests"}
-            - {pkg: github.com/queenmq/queen/pkg/telemetry/telemetrytest, desc: "test support stays in tests"}
+            - {pkg: github.com/queenmq/queen/services/internal/testing, desc: "test support stays in tests"}
             - {pkg: github.com/queenmq/queen/services/broker/internal/brokertest, desc: "test support stays in tests"}
             - {pkg: github.com/stretchr/testify, desc: "test support stays in tests"}
   exclusions:
@@ -261,9 +250,9 @@ linters:
     rules:
       - path: _test\.go
         linters: [goconst, noctx, unparam, bodyclose]
-      - path: (_test\.go|pkg/segment/|services/tests/)
+      - path: (_test\.go|services/internal/segment/|services/tests/)
         linters: [forbidigo]
-      # The SDK cannot import the keys from pkg/logging.
+      # The SDK cannot import the keys from services/internal/logging.
       - path: (_test\.go|services/tests/|pkg/client/|services/queenctl/)
         text: key should be a constant
         linters: [sloglint]

@@ -16,18 +16,18 @@ SERVICES := broker maintainer sweeper queen
 UNIT_PACKAGES = $(filter-out $(TOOL_PACKAGES),$(shell go list ./... ./pkg/client/...))
 
 # The code that starts PostgreSQL for tests and trials, the harness, and the load generators.
-TOOL_PACKAGES = $(shell go list ./pkg/pglocal ./pkg/pgtest ./services/tests/cmd/... ./services/tests/internal/...)
+TOOL_PACKAGES = $(shell go list ./services/internal/pglocal ./services/internal/testing/pgtest ./services/tests/cmd/... ./services/tests/internal/...)
 
 # The packages among them in which many goroutines share memory. RACE=1 tests these with the race
 # detector; `make test-race` does so for all packages.
-CONCURRENT_PACKAGES = $(shell go list $(addprefix ./pkg/,client/... collector hints lifecycle) ./services/sweeper/internal/staging \
+CONCURRENT_PACKAGES = $(shell go list ./pkg/client/... $(addprefix ./services/internal/,collector hints lifecycle) ./services/sweeper/internal/staging \
 	$(addprefix ./services/broker/internal/,dbcall deliver features/kv features/webhooks hotlist httpapi/fastpath limits produce queues round settle signal))
 RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 
 # To stay under five minutes, `make test` leaves two parts to FULL=1, which CI sets: the tests of
 # single procedures and of upgrades, and the end-to-end tests that need a database of their own.
 SHORT            = $(if $(filter 1,$(FULL)),,-short)
-OMITTED_PACKAGES = $(if $(SHORT),%/pkg/schema %/pkg/store)
+OMITTED_PACKAGES = $(if $(SHORT),%/services/internal/schema %/services/internal/store)
 
 # Packages whose tests run the service binaries. The test cache does not track those binaries, so
 # these always run with -count=1. They run one at a time (-p 1), because the load of one slows the
@@ -76,7 +76,7 @@ VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --always --dirty 2>/dev
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
 
 # queenctl imports nothing of the server, so it keeps its version in its main package.
-LDFLAGS := -X github.com/queenmq/queen/pkg/buildinfo.version=$(VERSION) -X github.com/queenmq/queen/pkg/buildinfo.commit=$(COMMIT) \
+LDFLAGS := -X github.com/queenmq/queen/services/internal/buildinfo.version=$(VERSION) -X github.com/queenmq/queen/services/internal/buildinfo.commit=$(COMMIT) \
 	-X main.version=$(VERSION)
 
 # Omits gRPC's trace pages, which Queen does not serve. That makes a binary a sixth smaller.
@@ -247,7 +247,7 @@ test: test-binaries ## Run the quick tests (FULL=1 adds those of the SQL and of 
 	@echo "end-to-end suite"; $(TEST_SUITES) $(SHORT)
 	$(if $(filter client-test,$(MAKECMDGOALS)),,@echo "SQS API"; $(WITH_BINARIES) $(GO_TEST) -count=1 -short $(SQS_SUITE))
 	$(if $(SHORT),,@echo "forwarding between brokers"; $(WITH_BINARIES) $(GO_TEST) -count=1 $(FORWARDING_SUITE))
-	$(if $(SHORT),@echo "make test FULL=1 also tests pkg/schema and pkg/store and runs the whole end-to-end suite")
+	$(if $(SHORT),@echo "make test FULL=1 also tests services/internal/schema and services/internal/store and runs the whole end-to-end suite")
 
 .PHONY: test-cluster
 test-cluster: test-binaries ## Test several processes together: maintainers, sweepers, rolling restarts, failovers, splits, three brokers
@@ -339,7 +339,7 @@ test-race: libraries $(BIN)/helm ## Run every quick test with the race detector,
 # A newer planner may sort rows and evaluate conditions in a different order, which exposes
 # procedures that depend on that order by accident.
 PG_MAJOR ?= 18
-PG_TESTS ?= ./pkg/schema ./pkg/store ./services/broker/internal/round
+PG_TESTS ?= ./services/internal/schema ./services/internal/store ./services/broker/internal/round
 PG_RUN   ?= .
 
 .PHONY: test-postgres

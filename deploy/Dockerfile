@@ -18,7 +18,7 @@ ARG REVISION
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
     for program in broker maintainer sweeper queen queenctl; do \
         CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build -trimpath -buildvcs=false -tags=grpcnotrace \
-            -ldflags "-s -w -X github.com/queenmq/queen/pkg/buildinfo.version=$VERSION -X github.com/queenmq/queen/pkg/buildinfo.commit=$REVISION -X main.version=$VERSION" \
+            -ldflags "-s -w -X github.com/queenmq/queen/services/internal/buildinfo.version=$VERSION -X github.com/queenmq/queen/services/internal/buildinfo.commit=$REVISION -X main.version=$VERSION" \
             -o /out/$program ./services/$program || exit 1; \
     done
 

@@ -56,7 +56,7 @@ CREATE TABLE IF NOT EXISTS queen.queues (
 );
 
 -- The column of a new queue option goes here, not into CREATE TABLE, so that one statement serves
--- new and existing databases. pkg/schema skips the statement when the column exists:
+-- new and existing databases. services/internal/schema skips the statement when the column exists:
 --   ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS paused BOOLEAN DEFAULT FALSE;
 ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS partition_idle_seconds INTEGER NOT NULL DEFAULT 0;
 ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS fairness_separator TEXT NOT NULL DEFAULT '';

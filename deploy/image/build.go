@@ -26,7 +26,7 @@ const tags = "grpcnotrace"
 const (
 	source   = "https://github.com/queenmq/queen"
 	licenses = "Apache-2.0"
-	buildVar = "github.com/queenmq/queen/pkg/buildinfo."
+	buildVar = "github.com/queenmq/queen/services/internal/buildinfo."
 )
 
 // compile builds an image's program for each platform, on an empty base image.

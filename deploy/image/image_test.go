@@ -245,7 +245,7 @@ func TestWrongArguments(t *testing.T) {
 		"bad platform":     {[]string{"-out", "x", "-platforms", "linux"}, `platform "linux": os/architecture is allowed`},
 		"no import path":   {[]string{"-out", "x", "queenmq/queen"}, `argument "queenmq/queen": NAME=IMPORTPATH is allowed`},
 		"no such program":  {[]string{"-out", "x", "-source", workspace, "-platforms", host, "a=" + prefix + "services/nothing"}, "services/nothing"},
-		"not a program":    {[]string{"-out", "x", "-source", workspace, "-platforms", host, "a=" + prefix + "pkg/wire"}, "pkg/wire"},
+		"not a program":    {[]string{"-out", "x", "-source", workspace, "-platforms", host, "a=" + prefix + "services/internal/wire"}, "services/internal/wire"},
 		"unknown variable": {[]string{"-outt", "x"}, "flag provided but not defined"},
 	} {
 		t.Run(name, func(t *testing.T) {

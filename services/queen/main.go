@@ -23,8 +23,8 @@ import (
 
 	_ "golang.org/x/crypto/x509roots/fallback" // the container image has no system CA certificates
 
-	"github.com/queenmq/queen/pkg/cli"
 	broker "github.com/queenmq/queen/services/broker/command"
+	"github.com/queenmq/queen/services/internal/cli"
 	maintainer "github.com/queenmq/queen/services/maintainer/command"
 	"github.com/queenmq/queen/services/queen/internal/dev"
 	"github.com/queenmq/queen/services/queen/internal/supervise"

@@ -17,7 +17,7 @@ CREATE INDEX IF NOT EXISTS idx_retention_history_partition ON queen.retention_hi
 ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS former_tenant_id UUID;
 
 -- Returns the tenant of deleted queues. Brokers reject it in requests, so every query by tenant leaves
--- them out. It is not the nil UUID, under which programs that use pkg/store may have queues.
+-- them out. It is not the nil UUID, under which programs that use services/internal/store may have queues.
 CREATE OR REPLACE FUNCTION queen.deleted_tenant_v1()
 RETURNS UUID
 LANGUAGE sql IMMUTABLE PARALLEL SAFE

@@ -22,7 +22,7 @@ END
 $$;
 
 -- Returns the text that is stored in place of an error that must be encrypted. p_sealed is NULL if the broker has sent no
--- envelope. Rejecting its ack instead would block the partition. pkg/store knows the second text.
+-- envelope. Rejecting its ack instead would block the partition. services/internal/store knows the second text.
 CREATE OR REPLACE FUNCTION queen.hidden_error_v1(p_sealed JSONB)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE

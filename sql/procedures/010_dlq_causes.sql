@@ -9,7 +9,7 @@
 -- Re-applying is safe: each function is replaced, or dropped and created in one transaction, and a column and a trigger
 -- are added only if missing.
 
--- Normalises an error text by replacing ids, dates and numbers with placeholders. pkg/store does the same for encrypted ones.
+-- Normalises an error text by replacing ids, dates and numbers with placeholders. services/internal/store does the same for encrypted ones.
 CREATE OR REPLACE FUNCTION queen.dlq_signature_v1(p_error TEXT)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE

@@ -108,7 +108,7 @@ func (c *cluster) loadLastRelease(t *testing.T) (chart, tag string) {
 	if len(c.loader) == 0 {
 		t.Skip("the images of the last release need an IMAGE_LOADER")
 	}
-	releases, err := os.ReadFile(root + "/pkg/schema/testdata/released.txt")
+	releases, err := os.ReadFile(root + "/services/internal/schema/testdata/released.txt")
 	require.NoError(t, err)
 	words := strings.Fields(string(releases))
 	commit := words[len(words)-1]

@@ -12,13 +12,13 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/queenmq/queen/pkg/cli"
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/app"
 	"github.com/queenmq/queen/services/broker/internal/check"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/split"
+	"github.com/queenmq/queen/services/internal/cli"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/telemetry"
 )
 
 const usage = `usage: broker [migrate | preflight | check | split | token | version]

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/queenmq/queen/pkg/cli"
-	"github.com/queenmq/queen/pkg/config"
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
+	"github.com/queenmq/queen/services/internal/cli"
+	"github.com/queenmq/queen/services/internal/config"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 const tokenUsage = `usage: broker token --role ROLE [--subject NAME] [--tenant UUID] [--queue NAME] [--ttl 24h]

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/config"
-	"github.com/queenmq/queen/pkg/config/configtest"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
+	"github.com/queenmq/queen/services/internal/config"
+	"github.com/queenmq/queen/services/internal/testing/configtest"
 )
 
 const testSecret = "0123456789abcdef0123456789abcdef"

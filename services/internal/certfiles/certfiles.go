@@ -15,7 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/services/internal/logging"
 )
 
 // File is a path and the variable that names it.

@@ -12,7 +12,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/telemetry"
+	"github.com/queenmq/queen/services/internal/telemetry"
 )
 
 func checked[T any](instrument T, err error) T {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/telemetry"
 )
 
 func TestInstrumentsAreScrapedAsDeclared(t *testing.T) {

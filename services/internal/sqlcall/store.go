@@ -1,4 +1,4 @@
-// Package sqlcall lets a feature call its own stored procedures under the rules that pkg/store applies to the
+// Package sqlcall lets a feature call its own stored procedures under the rules that services/internal/store applies to the
 // released ones:
 //
 //	doc, err := sqlcall.For(db, tenant).JSON(ctx, "list traces", `SELECT queen.traces_v1($1)`, tenant)
@@ -17,8 +17,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // Caller makes database calls. It is safe for concurrent use.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/worker/workertest"
+	"github.com/queenmq/queen/services/internal/testing/workertest"
 )
 
 func TestArguments(t *testing.T) {

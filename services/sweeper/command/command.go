@@ -8,7 +8,7 @@ import (
 	"flag"
 	"io"
 
-	"github.com/queenmq/queen/pkg/worker"
+	"github.com/queenmq/queen/services/internal/worker"
 	"github.com/queenmq/queen/services/sweeper/internal/app"
 	"github.com/queenmq/queen/services/sweeper/internal/config"
 )

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/pgtest"
-	"github.com/queenmq/queen/pkg/worker"
-	"github.com/queenmq/queen/pkg/worker/workertest"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/workertest"
+	"github.com/queenmq/queen/services/internal/worker"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }

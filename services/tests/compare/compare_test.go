@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/tests/compare/internal/probe"
 	"github.com/queenmq/queen/services/tests/compare/internal/system"
 	"github.com/queenmq/queen/services/tests/compare/internal/workload"

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 

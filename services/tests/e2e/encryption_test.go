@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 

@@ -11,15 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/queenmq/queen/pkg/boot"
-	"github.com/queenmq/queen/pkg/buildinfo"
-	"github.com/queenmq/queen/pkg/collector"
-	"github.com/queenmq/queen/pkg/lifecycle"
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/opsserver"
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
@@ -33,7 +24,16 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
+	"github.com/queenmq/queen/services/internal/boot"
+	"github.com/queenmq/queen/services/internal/buildinfo"
 	"github.com/queenmq/queen/services/internal/clockwatch"
+	"github.com/queenmq/queen/services/internal/collector"
+	"github.com/queenmq/queen/services/internal/lifecycle"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/opsserver"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/telemetry"
 )
 
 // unmanagedBytes is the part of a broker's memory that is left out of the Go runtime's limit: the

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/features/browse"
@@ -30,6 +29,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/signal"
 	"github.com/queenmq/queen/services/broker/internal/transact"
 	"github.com/queenmq/queen/services/broker/web"
+	"github.com/queenmq/queen/services/internal/lifecycle"
 )
 
 // buildFeatures builds the listener for clients and each feature, which adds its routes. The App keeps those

@@ -10,10 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/certtest"
-	"github.com/queenmq/queen/pkg/freeport"
-	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/internal/freeport"
+	"github.com/queenmq/queen/services/internal/testing/certtest"
+	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
 
 func TestSQSPortSharesTLSMetricsAndTheStop(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	env "github.com/queenmq/queen/pkg/config"
-	"github.com/queenmq/queen/pkg/schema"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	env "github.com/queenmq/queen/services/internal/config"
+	"github.com/queenmq/queen/services/internal/schema"
 )
 
 // Preflight checks that this release can take the database over, and closes the App. It changes nothing.

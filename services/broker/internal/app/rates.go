@@ -6,11 +6,11 @@ import (
 	"math"
 	"time"
 
-	"github.com/queenmq/queen/pkg/collector"
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/rates"
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/internal/collector"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/rates"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // newRates builds the reporter of the periodic statistics in the log.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
 
 func TestTimersAreServedWithinTheirLimits(t *testing.T) {

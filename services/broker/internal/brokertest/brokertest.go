@@ -8,9 +8,9 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
-	env "github.com/queenmq/queen/pkg/config"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	env "github.com/queenmq/queen/services/internal/config"
 )
 
 // Defaults returns a block of the configuration in which each zero field has the default of its variable.

@@ -6,10 +6,10 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/round"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // RoundStore is a round.Store that makes one call for each part of a round. A test sets the functions that it needs.

@@ -18,9 +18,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/cli"
 	"github.com/queenmq/queen/pkg/client"
-	"github.com/queenmq/queen/pkg/config"
+	"github.com/queenmq/queen/services/internal/cli"
+	"github.com/queenmq/queen/services/internal/config"
 )
 
 // Exit codes.

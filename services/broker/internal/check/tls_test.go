@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/certtest"
+	"github.com/queenmq/queen/services/internal/testing/certtest"
 )
 
 func TestTLSSettingsAndTheirAdvice(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"strings"
 
-	env "github.com/queenmq/queen/pkg/config"
-	"github.com/queenmq/queen/pkg/crosssite"
+	env "github.com/queenmq/queen/services/internal/config"
+	"github.com/queenmq/queen/services/internal/crosssite"
 )
 
 // Resolve sets the defaults that depend on authentication.

@@ -16,19 +16,19 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/collector"
-	env "github.com/queenmq/queen/pkg/config"
-	"github.com/queenmq/queen/pkg/crosssite"
-	"github.com/queenmq/queen/pkg/encryption"
-	"github.com/queenmq/queen/pkg/hints"
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/opsserver"
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/rates"
-	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/internal/collector"
+	env "github.com/queenmq/queen/services/internal/config"
+	"github.com/queenmq/queen/services/internal/crosssite"
+	"github.com/queenmq/queen/services/internal/encryption"
+	"github.com/queenmq/queen/services/internal/hints"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/opsserver"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/rates"
+	"github.com/queenmq/queen/services/internal/telemetry"
 )
 
 // Config is the configuration of a broker. Each field is logged as one block at startup.

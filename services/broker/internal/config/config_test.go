@@ -8,18 +8,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/collector"
-	"github.com/queenmq/queen/pkg/config/configtest"
-	"github.com/queenmq/queen/pkg/hints"
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/logtest"
-	"github.com/queenmq/queen/pkg/opsserver"
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/rates"
-	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/collector"
+	"github.com/queenmq/queen/services/internal/hints"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/opsserver"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/rates"
+	"github.com/queenmq/queen/services/internal/telemetry"
+	"github.com/queenmq/queen/services/internal/testing/configtest"
+	"github.com/queenmq/queen/services/internal/testing/logtest"
 )
 
 // cleanEnv hides the caller's environment variables. Tests that use it change the process

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/internal/testing/logtest"
 )
 
 func TestCeilingsOfKeysAreBroughtIntoTheirBounds(t *testing.T) {

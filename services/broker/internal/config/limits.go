@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	env "github.com/queenmq/queen/pkg/config"
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/rates"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	env "github.com/queenmq/queen/services/internal/config"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/rates"
 )
 
 // Fusion configures the rounds, and how pushes share them.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	env "github.com/queenmq/queen/pkg/config"
+	env "github.com/queenmq/queen/services/internal/config"
 )
 
 // SQS configures the listener for the Amazon SQS API.

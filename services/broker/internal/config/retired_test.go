@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	env "github.com/queenmq/queen/pkg/config"
-	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	env "github.com/queenmq/queen/services/internal/config"
+	"github.com/queenmq/queen/services/internal/testing/logtest"
 )
 
 func TestARetiredVariableIsAcceptedWithAWarning(t *testing.T) {

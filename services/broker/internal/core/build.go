@@ -8,14 +8,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/boot"
-	"github.com/queenmq/queen/pkg/collector"
-	"github.com/queenmq/queen/pkg/dedup"
-	"github.com/queenmq/queen/pkg/encryption"
-	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/telemetry"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
@@ -28,6 +20,14 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/broker/internal/signal"
+	"github.com/queenmq/queen/services/internal/boot"
+	"github.com/queenmq/queen/services/internal/collector"
+	"github.com/queenmq/queen/services/internal/dedup"
+	"github.com/queenmq/queen/services/internal/encryption"
+	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/telemetry"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // New builds all but the push service. Nothing is connected or bound yet. Each step uses only what the earlier ones have built.

@@ -12,14 +12,6 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/boot"
-	"github.com/queenmq/queen/pkg/collector"
-	"github.com/queenmq/queen/pkg/dedup"
-	"github.com/queenmq/queen/pkg/encryption"
-	"github.com/queenmq/queen/pkg/envelope"
-	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
@@ -32,6 +24,14 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/broker/internal/signal"
+	"github.com/queenmq/queen/services/internal/boot"
+	"github.com/queenmq/queen/services/internal/collector"
+	"github.com/queenmq/queen/services/internal/dedup"
+	"github.com/queenmq/queen/services/internal/encryption"
+	"github.com/queenmq/queen/services/internal/envelope"
+	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/telemetry"
 )
 
 // ServiceName is the name of the broker in telemetry.

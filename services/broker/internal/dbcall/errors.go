@@ -8,8 +8,8 @@ import (
 	"net"
 	"strings"
 
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // Texts for errors that do not come from the database server.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/queenmq/queen/pkg/lifecycle"
+	"github.com/queenmq/queen/services/internal/lifecycle"
 )
 
 // retryInterval is the pause of a Refresher after a failed read.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (

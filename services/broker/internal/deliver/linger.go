@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/internal/pgdb"
 )
 
 const (

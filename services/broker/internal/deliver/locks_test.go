@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // missUntil makes searches return empty until end, for the reason that why returns.

@@ -8,12 +8,12 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	semconv "go.opentelemetry.io/otel/semconv/v1.37.0"
 
-	"github.com/queenmq/queen/pkg/collector"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/telemetry"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/telemetry"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // outcome is how a request, or one claim of it, ended.

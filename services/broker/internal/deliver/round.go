@@ -5,9 +5,9 @@ import (
 	"math"
 	"time"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/round"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // This file makes the claims of a round for the pops that wait in line.

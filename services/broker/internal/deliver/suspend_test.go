@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // everyRoute returns one pop of each kind, each waiting for ten seconds.

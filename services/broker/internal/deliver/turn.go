@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // turn is what a group gives one of its pops to do. The pop must use it or drop it.

@@ -10,11 +10,11 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // keyOperation is the key of Operation.Name in the audit log.
@@ -27,7 +27,7 @@ type Call struct {
 	Request  limits.RequestMemory
 	Response limits.ResponseMemory
 	// Parsed is set by a front end that reserves the memory of a request and then reads it with
-	// pkg/wire. Those readers apply the same rules as this package, so payloads are scanned only once.
+	// services/internal/wire. Those readers apply the same rules as this package, so payloads are scanned only once.
 	// A consumer inside the broker sets it for its pops.
 	Parsed bool
 

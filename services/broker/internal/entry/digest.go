@@ -10,7 +10,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
-	"github.com/queenmq/queen/pkg/encryption"
+	"github.com/queenmq/queen/services/internal/encryption"
 )
 
 // digestBytes is the length of a digest in the database.

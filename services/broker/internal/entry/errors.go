@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // Kind says why a call has failed. A front end maps it to a status of its protocol.

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/queenmq/queen/pkg/headers"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/headers"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // MaxPayloadBytes limits a payload where QUEEN_MAX_BODY_BYTES allows more. A dead letter may have to hold it in

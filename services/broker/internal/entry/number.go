@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Number reads a member that may have a fraction. Like an integer, it may come as a string.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 func TestAHeldPartitionBecomesReadyWhenItsHoldEnds(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/services/internal/logging"
 )
 
 // Run runs the list's background loops until ctx ends.

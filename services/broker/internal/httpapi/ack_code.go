@@ -1,8 +1,8 @@
 package httpapi
 
 import (
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/settle"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // The types of package wire are released and get no new fields, so this file adds the code of a

@@ -14,8 +14,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/time/rate"
 
-	"github.com/queenmq/queen/pkg/crosssite"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/entry"
@@ -23,6 +21,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/web"
+	"github.com/queenmq/queen/services/internal/crosssite"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // outageLogInterval limits logging during a database outage, when every request fails in the same

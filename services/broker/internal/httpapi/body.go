@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // The errors of Read, besides those of limits.Memory and a *wire.Error for a damaged encoding.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // pushOf is a push body of exactly n bytes.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/crosssite"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
+	"github.com/queenmq/queen/services/internal/crosssite"
 )
 
 // No handler runs, so nothing changes, and the response is the same whatever the broker stores.

@@ -13,13 +13,13 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // allowPrefix is removed from the Allow header. echo always lists OPTIONS, but the broker responds
@@ -145,7 +145,7 @@ func (c *Exchange) names() []slog.Attr {
 	var place []slog.Attr
 	add := func(key, raw string) {
 		if name, err := url.PathUnescape(raw); err == nil && name != "" {
-			place = append(place, slog.String(key, name)) //nolint:sloglint // the key is a constant of pkg/logging
+			place = append(place, slog.String(key, name)) //nolint:sloglint // the key is a constant of services/internal/logging
 		}
 	}
 	add(logging.KeyQueue, c.Param("queue"))

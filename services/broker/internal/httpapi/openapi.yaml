@@ -6128,7 +6128,7 @@ components:
     QueueOptionsRequest:
       description: An option that is null gets its default. A negative number is a 400 unless the description of the option says otherwise.
       type: [object, "null"]
-      # Generated from pkg/wire/queue_options.yaml: schemas. DO NOT EDIT.
+      # Generated from services/internal/wire/queue_options.yaml: schemas. DO NOT EDIT.
       properties:
         leaseTime: {type: [integer, "null"], format: int32, description: "How long a consumer has to acknowledge a message. In whole seconds. The built-in default is 300."}
         retryLimit: {type: [integer, "null"], format: int32, description: "How often a message is redelivered after failed, per group. The next failure gives it up. The built-in default is 10."}

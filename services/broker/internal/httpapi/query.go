@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Consumers repeat the same query, so up to keptQueries parsed queries are cached. Requests longer

@@ -8,12 +8,12 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
-// Parse reads the body with a reader of pkg/wire and reports its warnings. The result may refer to the
+// Parse reads the body with a reader of services/internal/wire and reports its warnings. The result may refer to the
 // body until the handler returns.
 func Parse[T any](c *Exchange, read func(body []byte) (T, wire.Warnings, error)) (request T, err error) {
 	body, err := c.Body()

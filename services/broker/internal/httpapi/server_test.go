@@ -11,9 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
+	"github.com/queenmq/queen/services/internal/testing/logtest"
 )
 
 func TestStopDrainsRequestsAndClosesConnections(t *testing.T) {

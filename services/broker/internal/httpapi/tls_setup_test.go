@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/certtest"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
+	"github.com/queenmq/queen/services/internal/testing/certtest"
 )
 
 const tlsPush = `{"items":[{"queue":"q","payload":1}]}`

@@ -13,10 +13,10 @@ import (
 	"github.com/labstack/echo/v4"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 const waitingPop = "/api/v1/pop/queue/q?wait=true&timeout=60000"

@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // MemoryConfig holds the sizes of the budgets and the timeouts of the waits for them.

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/queenmq/queen/pkg/socket"
+	"github.com/queenmq/queen/services/internal/socket"
 )
 
 const (

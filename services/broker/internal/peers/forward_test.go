@@ -16,11 +16,11 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 	"go.uber.org/goleak"
 
-	"github.com/queenmq/queen/pkg/freeport"
-	"github.com/queenmq/queen/pkg/hints"
-	"github.com/queenmq/queen/pkg/hints/hintstest"
-	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/freeport"
+	"github.com/queenmq/queen/services/internal/hints"
+	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/testing/hintstest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, hintstest.ProbesUnderWay()) }

@@ -14,8 +14,8 @@ import (
 	"github.com/dgryski/go-rendezvous"
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/hints"
 	"github.com/queenmq/queen/services/internal/wakeup"
 )
 

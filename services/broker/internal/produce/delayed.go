@@ -9,15 +9,15 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/dedup"
-	"github.com/queenmq/queen/pkg/envelope"
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/internal/dedup"
+	"github.com/queenmq/queen/services/internal/envelope"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // MaxStagedBytes is the largest payload that sweepers move from the staging table.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // apply applies the database's results to the segments of a bundle. It returns those to submit again

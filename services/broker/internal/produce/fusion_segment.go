@@ -8,10 +8,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/dedup"
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/dedup"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // pendingSegment is the parts that are written to one partition as one segment. One goroutine owns it.

@@ -15,13 +15,13 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"github.com/queenmq/queen/pkg/longtest"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/brokertest"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 func TestLostResponses(t *testing.T) {

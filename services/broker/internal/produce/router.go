@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 	"github.com/queenmq/queen/services/broker/internal/signal"
+	"github.com/queenmq/queen/services/internal/segment"
 )
 
 // fallbackTime is the least time for the retries that follow a failure of the preferred broker.

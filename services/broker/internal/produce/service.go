@@ -9,14 +9,14 @@ import (
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/collector"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/telemetry"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/telemetry"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // ErrOverloaded rejects a request before anything is stored.

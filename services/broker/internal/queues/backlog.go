@@ -12,12 +12,12 @@ import (
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/telemetry"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/telemetry"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // CodeQueueFull is the code of the rejection.

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // ReadDefaults reads an object of options as the defaults of new queues.

@@ -6,7 +6,7 @@ import (
 	"github.com/google/uuid"
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/services/internal/collector"
 )
 
 // PartitionsDefault is the number of partition names that a broker caches, which take about 20 MB.

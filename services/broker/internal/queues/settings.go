@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
-	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/services/internal/envelope"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/queenmq/queen/pkg/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }

@@ -3,7 +3,7 @@ package settle
 import (
 	"strings"
 
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Code tells a program why its ack was rejected. The values are part of the API.

@@ -5,10 +5,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // ReplayStore has the database calls of a Replayer.

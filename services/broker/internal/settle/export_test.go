@@ -1,6 +1,6 @@
 package settle
 
-import "github.com/queenmq/queen/pkg/wire"
+import "github.com/queenmq/queen/services/internal/wire"
 
 // Groups returns the positions of the items in each group, and those of the rejected items.
 func Groups(items []wire.AckItem) (groups [][]int, rejected []int) {

@@ -10,13 +10,13 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/broker/internal/signal"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Error texts for items that had no effect.

@@ -8,8 +8,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/settle"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // The request mixes items of several partitions and leases in random order, with some adjacent

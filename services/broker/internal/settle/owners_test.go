@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/settle"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 func (f *fakeStore) OwnedPartitions(_ context.Context, tenant uuid.UUID, partitions []uuid.UUID) (owned []uuid.UUID, err error) {

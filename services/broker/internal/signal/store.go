@@ -6,7 +6,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/services/internal/pgdb"
 )
 
 const (

@@ -18,10 +18,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/cli"
-	"github.com/queenmq/queen/pkg/config"
-	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
+	"github.com/queenmq/queen/services/internal/cli"
+	"github.com/queenmq/queen/services/internal/config"
+	"github.com/queenmq/queen/services/internal/pgdb"
 )
 
 const usage = `usage: broker split [OPTIONS] --from URL --to URL --tenant ID[,ID]

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/schema"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/schema"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // server is one of the two databases, with what was last read of it.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/queenmq/queen/pkg/lifecycle"
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/worker"
+	"github.com/queenmq/queen/services/internal/lifecycle"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/worker"
 	"github.com/queenmq/queen/services/maintainer/internal/config"
 	"github.com/queenmq/queen/services/maintainer/internal/retention"
 	"github.com/queenmq/queen/services/maintainer/internal/stats"

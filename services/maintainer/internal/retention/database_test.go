@@ -16,11 +16,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"github.com/queenmq/queen/pkg/logtest"
-	"github.com/queenmq/queen/pkg/longtest"
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/pgtest"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/logtest"
+	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/pgtest"
 	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 

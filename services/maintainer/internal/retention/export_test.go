@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/config"
+	"github.com/queenmq/queen/services/internal/config"
 )
 
 // Passes returns a function that runs the next pass as Run would, without waiting for it.

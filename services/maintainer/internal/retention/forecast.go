@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // DryRun reports what a pass would delete if it had unlimited time and the cleanup were due. It

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/services/internal/logging"
 )
 
 // passLog writes the log lines of the passes.

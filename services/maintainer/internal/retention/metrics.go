@@ -7,10 +7,10 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/rates"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/rates"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 type metrics struct {

@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/logtest"
+	"github.com/queenmq/queen/services/internal/testing/logtest"
 )
 
 // busy gives every phase something to do.

@@ -12,7 +12,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
-	"github.com/queenmq/queen/pkg/logtest"
+	"github.com/queenmq/queen/services/internal/testing/logtest"
 )
 
 func TestDryRunDeletesNothingAndTakesNoLock(t *testing.T) {

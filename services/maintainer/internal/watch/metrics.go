@@ -3,8 +3,8 @@ package watch
 import (
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // register creates all gauges.

@@ -11,7 +11,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/queenmq/queen/pkg/cli"
+	"github.com/queenmq/queen/services/internal/cli"
 )
 
 const usage = `usage: queen dev [--dir FOLDER] [--port PORT] [--sqs] [--reset]

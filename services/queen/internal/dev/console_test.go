@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/services/internal/logging"
 )
 
 func TestTerminalShowsInfoLinesOnlyIfALevelIsSet(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/queenmq/queen/pkg/freeport"
-	"github.com/queenmq/queen/pkg/pglocal"
+	"github.com/queenmq/queen/services/internal/freeport"
+	"github.com/queenmq/queen/services/internal/pglocal"
 )
 
 // port is a listening port on loopback.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/freeport"
-	"github.com/queenmq/queen/pkg/pglocal"
+	"github.com/queenmq/queen/services/internal/freeport"
+	"github.com/queenmq/queen/services/internal/pglocal"
 )
 
 func TestPostgreSQLKeepsItsPortUnlessThatIsTaken(t *testing.T) {

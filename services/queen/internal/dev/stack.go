@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/queenmq/queen/pkg/pglocal"
+	"github.com/queenmq/queen/services/internal/pglocal"
 	"github.com/queenmq/queen/services/queen/internal/supervise"
 )
 

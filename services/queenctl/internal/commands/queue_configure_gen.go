@@ -1,4 +1,4 @@
-// Code generated from pkg/wire/queue_options.yaml by make generate. DO NOT EDIT.
+// Code generated from services/internal/wire/queue_options.yaml by make generate. DO NOT EDIT.
 
 package commands
 

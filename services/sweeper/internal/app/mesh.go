@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/hints"
+	"github.com/queenmq/queen/services/internal/hints"
 )
 
 // loop receives the hints that concern a sweeper. Its methods must not block.

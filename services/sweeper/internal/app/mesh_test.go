@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"github.com/queenmq/queen/pkg/freeport"
-	"github.com/queenmq/queen/pkg/hints"
-	"github.com/queenmq/queen/pkg/hints/hintstest"
-	"github.com/queenmq/queen/pkg/logtest"
+	"github.com/queenmq/queen/services/internal/freeport"
+	"github.com/queenmq/queen/services/internal/hints"
+	"github.com/queenmq/queen/services/internal/testing/hintstest"
+	"github.com/queenmq/queen/services/internal/testing/logtest"
 )
 
 const timeout = 20 * time.Second

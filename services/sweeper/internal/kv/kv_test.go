@@ -21,9 +21,9 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
-	"github.com/queenmq/queen/pkg/logtest"
-	"github.com/queenmq/queen/pkg/pgtest"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/logtest"
+	"github.com/queenmq/queen/services/internal/testing/pgtest"
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )

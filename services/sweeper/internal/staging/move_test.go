@@ -12,9 +12,9 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/envelope"
-	"github.com/queenmq/queen/pkg/longtest"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/envelope"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
 
 // numbers returns the numbers from 1 to n, separated by blanks.

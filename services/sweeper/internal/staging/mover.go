@@ -11,13 +11,13 @@ import (
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/collector"
-	"github.com/queenmq/queen/pkg/dedup"
-	"github.com/queenmq/queen/pkg/envelope"
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/collector"
+	"github.com/queenmq/queen/services/internal/dedup"
+	"github.com/queenmq/queen/services/internal/envelope"
+	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 

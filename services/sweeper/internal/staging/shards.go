@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/queenmq/queen/pkg/lifecycle"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/lifecycle"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (

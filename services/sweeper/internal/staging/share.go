@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // BatchPartitions bounds the partitions of one move. A partition costs far more than a row, so this

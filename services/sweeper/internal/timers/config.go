@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/queenmq/queen/pkg/config"
+	"github.com/queenmq/queen/services/internal/config"
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 )
 

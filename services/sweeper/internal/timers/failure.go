@@ -7,10 +7,10 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/queenmq/queen/pkg/lifecycle"
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/lifecycle"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 

@@ -8,9 +8,9 @@ import (
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/telemetry"
 )
 
 // tenantsMax is the number of tenants that get their own series, in order of first appearance.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 )
 

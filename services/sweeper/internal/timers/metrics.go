@@ -9,10 +9,10 @@ import (
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/rates"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/rates"
+	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/queenmq/queen/pkg/worker/giveway"
+	"github.com/queenmq/queen/services/internal/worker/giveway"
 )
 
 const (

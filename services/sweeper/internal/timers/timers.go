@@ -13,12 +13,12 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
-	"github.com/queenmq/queen/pkg/collector"
-	"github.com/queenmq/queen/pkg/envelope"
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/worker/giveway"
+	"github.com/queenmq/queen/services/internal/collector"
+	"github.com/queenmq/queen/services/internal/envelope"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/worker/giveway"
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )

@@ -13,7 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-const declarationPath = "pkg/wire/queue_options.yaml"
+const declarationPath = "services/internal/wire/queue_options.yaml"
 
 type declaration struct {
 	Options       []option

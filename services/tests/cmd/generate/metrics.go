@@ -103,7 +103,7 @@ func metricsPage() (map[string][]byte, error) {
 		{"Broker", []string{"services/broker/"}},
 		{"Maintainer", []string{"services/maintainer/"}},
 		{"Sweeper", []string{"services/sweeper/"}},
-		{"Several services", []string{"pkg/", "services/internal/"}},
+		{"Several services", []string{"services/internal/"}},
 	} {
 		var rows [][]string
 		for _, m := range metrics {

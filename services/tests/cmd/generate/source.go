@@ -13,7 +13,7 @@ import (
 
 // inspectServices visits the syntax of all Go code of the three services, without its tests.
 func inspectServices(visit func(file string, n ast.Node)) error {
-	for _, folder := range []string{"pkg", "services/internal", "services/broker", "services/maintainer", "services/sweeper"} {
+	for _, folder := range []string{"services/internal", "services/broker", "services/maintainer", "services/sweeper"} {
 		err := filepath.WalkDir(folder, func(path string, entry fs.DirEntry, err error) error {
 			switch {
 			case err != nil:

@@ -13,7 +13,7 @@ import (
 func requiredNames(t *testing.T) map[string][]string {
 	t.Helper()
 	names := map[string][]string{}
-	for line := range strings.Lines(string(current.read(t, "pkg/schema/testdata/required.txt"))) {
+	for line := range strings.Lines(string(current.read(t, "services/internal/schema/testdata/required.txt"))) {
 		words := strings.Fields(line)
 		if len(words) == 0 || words[0] == "#" {
 			continue

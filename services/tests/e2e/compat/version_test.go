@@ -15,7 +15,7 @@ import (
 )
 
 // releasesFile lists the releases, oldest first: generation, fingerprint, git revision.
-const releasesFile = "pkg/schema/testdata/released.txt"
+const releasesFile = "services/internal/schema/testdata/released.txt"
 
 // version is a source tree and the binaries built from it.
 type version struct {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 

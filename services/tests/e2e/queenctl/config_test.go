@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/certtest"
+	"github.com/queenmq/queen/services/internal/testing/certtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 

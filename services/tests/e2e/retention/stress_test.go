@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -24,7 +24,7 @@ import (
 // two must be accounted for.
 func TestNoDeadlockAndNoLostWrite(t *testing.T) {
 	t.Parallel()
-	longtest.Skip(t) // pkg/store tests the lock order, and crash_test.go looks for lost writes
+	longtest.Skip(t) // services/internal/store tests the lock order, and crash_test.go looks for lost writes
 	inst := harness.StartSetup(t, harness.Setup{Brokers: 2, Server: true})
 	h := &stress{
 		fixture:  &fixture{Broker: inst.Broker, queue: queueName(t), sweep: new(cycles)},

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/client"
-	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
 
 // result ends the first calls that have message 2 with the step. No other message may suffer from that.

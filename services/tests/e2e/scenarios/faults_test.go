@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/client"
-	"github.com/queenmq/queen/pkg/longtest"
-	"github.com/queenmq/queen/pkg/pglocal"
+	"github.com/queenmq/queen/services/internal/pglocal"
+	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/freeport"
+	"github.com/queenmq/queen/services/internal/freeport"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 

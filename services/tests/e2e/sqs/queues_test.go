@@ -15,7 +15,7 @@ import (
 	"github.com/tidwall/gjson"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
 
 func TestQueueNames(t *testing.T) {

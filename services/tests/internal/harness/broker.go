@@ -14,8 +14,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/freeport"
-	"github.com/queenmq/queen/pkg/pglocal"
+	"github.com/queenmq/queen/services/internal/freeport"
+	"github.com/queenmq/queen/services/internal/pglocal"
 )
 
 // Broker is one running broker with its database and a client for it, or several

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/queenmq/queen/pkg/freeport"
+	"github.com/queenmq/queen/services/internal/freeport"
 )
 
 // MeshSecret is in every mesh, because brokers forward calls only if they have a secret.

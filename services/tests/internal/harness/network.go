@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/freeport"
+	"github.com/queenmq/queen/services/internal/freeport"
 )
 
 // tlsHandshake is the first byte of a connection for calls. Other connections carry membership.

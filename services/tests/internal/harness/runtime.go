@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/freeport"
+	"github.com/queenmq/queen/services/internal/freeport"
 )
 
 // variableOwner makes services run as the owner of the schema, as in an installation with only one

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/queenmq/queen/pkg/longtest"
-	"github.com/queenmq/queen/pkg/pglocal"
+	"github.com/queenmq/queen/services/internal/pglocal"
+	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/tests/internal/contract"
 	"github.com/queenmq/queen/services/tests/internal/process"
 )

@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 var (

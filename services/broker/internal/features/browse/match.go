@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/services/internal/segment"
 )
 
 // Criteria say what a search looks for in messages. All that are not empty must match.

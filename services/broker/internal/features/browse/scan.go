@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // searchRows is how many messages a search lists at once.

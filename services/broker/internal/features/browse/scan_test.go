@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/features/browse"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 func (f *fakeStore) ListPartitionMessages(_ context.Context, r store.PartitionRange) (store.RawJSON, error) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/features/browse"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 func (f *fakeStore) SearchSegments(_ context.Context, _ store.MessageFilter, _ [][]byte, from store.SearchPosition, _ int, _ int64) (out []store.SearchSegment, err error) {

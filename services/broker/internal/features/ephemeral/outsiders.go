@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"github.com/queenmq/queen/pkg/hints"
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/hints"
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 const (

@@ -13,17 +13,17 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/queenmq/queen/pkg/lifecycle"
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
 	"github.com/queenmq/queen/services/broker/internal/peers"
+	"github.com/queenmq/queen/services/internal/lifecycle"
+	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/meters"
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Caller is the authenticated sender of a request.

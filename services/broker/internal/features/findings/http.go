@@ -5,12 +5,12 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral"
 	"github.com/queenmq/queen/services/broker/internal/features/spool"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Build adds the route. sp is nil without a spool.

@@ -9,11 +9,11 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // maxQueues limits the queues in a list that a check reads.

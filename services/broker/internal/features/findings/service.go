@@ -10,12 +10,12 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral"
 	"github.com/queenmq/queen/services/broker/internal/features/spool"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // The defaults of the limits in Options.

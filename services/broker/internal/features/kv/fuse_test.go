@@ -19,11 +19,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/attribute"
 
-	"github.com/queenmq/queen/pkg/pgtest"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/telemetry/telemetrytest"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/telemetrytest"
 )
 
 // heldStore blocks each call until the test releases it, and then returns one indexed result per

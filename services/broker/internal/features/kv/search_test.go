@@ -11,9 +11,9 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // numberedKeys is a store whose keys are the numbers from 1 to last.

@@ -3,8 +3,8 @@ package reports
 import (
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // instruments holds the metrics that are read from the database and those of this broker.

@@ -7,10 +7,10 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/queenmq/queen/pkg/lifecycle"
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/internal/lifecycle"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // reportInterval is the time between two reports, and so the longest that a split waits for a healthy broker.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (

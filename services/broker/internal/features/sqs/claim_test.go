@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 func TestInFlightLimitIsReachedExactlyWithFewCounts(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // Definition is what makes a queue an SQS queue, for the native API.

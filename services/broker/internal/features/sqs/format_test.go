@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/headers"
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/headers"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Messages in these forms are stored, so they must stay readable.

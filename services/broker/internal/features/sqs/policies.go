@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // The names of the queue attributes that the engine refers to.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/collector"
-	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/internal/collector"
+	"github.com/queenmq/queen/services/internal/segment"
 )
 
 // maxDelaySeconds is Amazon's limit.

@@ -12,10 +12,10 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/headers"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/internal/headers"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Kind is the type of a timer operation.

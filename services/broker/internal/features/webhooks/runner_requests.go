@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // advance completes the filtered messages at the front of a batch. It then makes the batch ready, or finishes it.

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/certtest"
-	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/internal/freeport"
+	"github.com/queenmq/queen/services/internal/testing/certtest"
 )
 
 // tunnelling returns the handler of a proxy that requires a password, and reports the targets of its tunnels.

@@ -18,7 +18,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/queenmq/queen/pkg/buildinfo"
+	"github.com/queenmq/queen/services/internal/buildinfo"
 )
 
 // delivery is one attempt to deliver a message.

@@ -16,10 +16,10 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/queenmq/queen/pkg/envelope"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/internal/envelope"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // The defaults of the settings. The retries last about 21 hours.

@@ -10,8 +10,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/queenmq/queen/pkg/headers"
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/headers"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // The bounds of the fixed headers and of the filter. Bytes are those of all names and values.

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/queenmq/queen/pkg/envelope"
-	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/internal/envelope"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // A secret is secretPrefix and the base64 of a key, as Standard Webhooks defines it.

@@ -14,7 +14,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/stretchr/testify/require"
 
-	env "github.com/queenmq/queen/pkg/config"
+	env "github.com/queenmq/queen/services/internal/config"
 )
 
 func TestEachSettingAcceptsOnlyItsAlgorithms(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	env "github.com/queenmq/queen/pkg/config"
+	env "github.com/queenmq/queen/services/internal/config"
 )
 
 // MinSecretBytes is the shortest HMAC secret that is accepted without JWT_ALLOW_WEAK_SECRET. One

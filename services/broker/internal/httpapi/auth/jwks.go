@@ -17,8 +17,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/services/internal/certfiles"
+	"github.com/queenmq/queen/services/internal/logging"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/logtest"
+	"github.com/queenmq/queen/services/internal/testing/logtest"
 )
 
 const keysUnavailable = "Signing keys unavailable"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // HeaderTenant is the header that names the tenant of a request, in net/http's spelling.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/queenmq/queen/pkg/socket"
+	"github.com/queenmq/queen/services/internal/socket"
 )
 
 // A deadline that is at least farDeadline away may expire up to deadlineSlack late.

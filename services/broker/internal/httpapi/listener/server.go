@@ -16,9 +16,9 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/lifecycle"
-	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
+	"github.com/queenmq/queen/services/internal/lifecycle"
+	"github.com/queenmq/queen/services/internal/logging"
 )
 
 const (

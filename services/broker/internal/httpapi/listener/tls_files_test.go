@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"github.com/queenmq/queen/pkg/certtest"
-	"github.com/queenmq/queen/pkg/logtest"
+	"github.com/queenmq/queen/services/internal/testing/certtest"
+	"github.com/queenmq/queen/services/internal/testing/logtest"
 )
 
 func writeFile(t *testing.T, path string, parts ...[]byte) string {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/queenmq/queen/pkg/socket"
+	"github.com/queenmq/queen/services/internal/socket"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/tests/compare/internal/probe"
 	"github.com/queenmq/queen/services/tests/compare/internal/workload"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/queenmq/queen/pkg/store" //nolint:depguard // the calls must be exactly those of the broker
+	"github.com/queenmq/queen/services/internal/store" //nolint:depguard // the calls must be exactly those of the broker
 	"github.com/queenmq/queen/services/tests/compare/internal/workload"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/tidwall/gjson"
 
-	"github.com/queenmq/queen/pkg/freeport"
+	"github.com/queenmq/queen/services/internal/freeport"
 	"github.com/queenmq/queen/services/tests/compare/internal/workload"
 )
 

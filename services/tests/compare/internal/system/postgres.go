@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/queenmq/queen/pkg/pglocal"
+	"github.com/queenmq/queen/services/internal/pglocal"
 	"github.com/queenmq/queen/services/tests/internal/process"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/queenmq/queen/pkg/freeport"
+	"github.com/queenmq/queen/services/internal/freeport"
 	"github.com/queenmq/queen/services/tests/compare/internal/workload"
 	"github.com/queenmq/queen/services/tests/internal/process"
 )

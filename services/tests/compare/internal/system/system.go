@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/queenmq/queen/pkg/freeport"
+	"github.com/queenmq/queen/services/internal/freeport"
 	"github.com/queenmq/queen/services/tests/compare/internal/probe"
 	"github.com/queenmq/queen/services/tests/compare/internal/workload"
 	"github.com/queenmq/queen/services/tests/internal/process"

@@ -3,7 +3,7 @@ package memqueue
 import (
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // The heap bytes of each kind of object, with its nodes in all trees that can hold it. A name is

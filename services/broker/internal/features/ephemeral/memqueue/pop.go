@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Pop delivers messages. If none is ready, it waits for up to req.Wait or until ctx ends, and then

@@ -3,7 +3,7 @@ package memqueue
 import (
 	"bytes"
 
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Push appends all payloads to a partition, or none. It copies them.

@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // limited is a tenant with a quota.

@@ -3,7 +3,7 @@ package memqueue
 import (
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Drops counts the messages that were given up, by cause.

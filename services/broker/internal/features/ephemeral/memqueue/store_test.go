@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 var defaults = Options{MaxBytes: 1 << 30, MaxLength: 1 << 20, Policy: wire.PolicyReject, LeaseSeconds: 30, RetryLimit: 5}

@@ -8,8 +8,8 @@ import (
 	"iter"
 	"time"
 
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/internal/wakeup"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // waitForMessages releases the lock until the pop should look again.

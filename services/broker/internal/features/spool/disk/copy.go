@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/services/internal/envelope"
 )
 
 // sharedID is the number of leading bytes that the id of a copy has in common with that of its source.

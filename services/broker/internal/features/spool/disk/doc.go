@@ -10,7 +10,7 @@
 //	4  CRC-32C of the body
 //	4  hash of the tenant, the queue and the partition
 //	8  time of the push, in milliseconds since 1970
-//	1  flags: 1 if the body is an envelope of pkg/envelope
+//	1  flags: 1 if the body is an envelope of services/internal/envelope
 //	4  CRC-32C of the file's id and the fields above
 //	   body: tenant (16), message id (16), fence (8), flags (1; 2 if its queue encrypts), trace id (16, with flag 1), then
 //	   queue, partition, transaction id, producer and headers, each after its length as a uvarint,

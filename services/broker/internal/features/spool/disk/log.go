@@ -9,7 +9,7 @@ import (
 	"github.com/gofrs/flock"
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/services/internal/envelope"
 )
 
 // indexSize is the number of slots in the index of partitions, which take 8 bytes each.

@@ -11,13 +11,13 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/time/rate"
 
-	"github.com/queenmq/queen/pkg/crosssite"
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/sqs"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
+	"github.com/queenmq/queen/services/internal/crosssite"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // Engine is the part of *sqs.Service that serves requests.

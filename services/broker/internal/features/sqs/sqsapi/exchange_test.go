@@ -19,10 +19,10 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/queenmq/queen/pkg/telemetry/telemetrytest"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/sqs"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
+	"github.com/queenmq/queen/services/internal/testing/telemetrytest"
 )
 
 func TestADisconnectCancelsAWaitingReceive(t *testing.T) {

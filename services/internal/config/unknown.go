@@ -1,0 +1,139 @@
+package config
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/queenmq/queen/services/internal/logging"
+)
+
+// Unknown is a variable that is set but never read.
+type Unknown struct {
+	Name string
+	Hint string // name of the nearest known variable, or empty
+}
+
+// maxHintDistance is the largest edit distance at which a known name is suggested.
+const maxHintDistance = 3
+
+const serviceLinks = `_SERVICE_(HOST|PORT(_[A-Z0-9_]+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO))?$`
+
+// knownVariables maps every name that the specs read to its field.
+func knownVariables(specs []any) map[string]field {
+	known := map[string]field{}
+	for _, f := range allFields(specs) {
+		known[f.name] = f
+		for _, a := range f.aliases {
+			known[a] = f
+		}
+	}
+	return known
+}
+
+// unread returns the unknown variables of environ, except for Kubernetes service links.
+func unread(environ []string, known map[string]field) map[string]string {
+	links := regexp.MustCompile(serviceLinks)
+	values := map[string]string{}
+	for _, entry := range environ {
+		name, value, _ := strings.Cut(entry, "=")
+		if _, read := known[name]; !read && !isServiceLink(links, name, value) {
+			values[name] = value
+		}
+	}
+	return values
+}
+
+// FindUnknown lists the variables of environ (os.Environ()) whose names begin
+// with prefix and that no spec reads.
+func FindUnknown(environ []string, prefix string, specs ...any) []Unknown {
+	known := knownVariables(specs)
+	var unknown []Unknown
+	for _, name := range slices.Sorted(maps.Keys(unread(environ, known))) {
+		if strings.HasPrefix(name, prefix) {
+			unknown = append(unknown, Unknown{Name: name, Hint: nearest(name, known, maxHintDistance)})
+		}
+	}
+	return unknown
+}
+
+const (
+	ownPrefix = "QUEEN_"
+	// testPrefix marks the variables of the test suites, which get no warning.
+	testPrefix = "QUEEN_TEST_"
+)
+
+// WarnUnknown warns about likely mistakes in environ: QUEEN_* variables that no spec reads, other
+// programs' names for our settings (DATABASE_URL, PGHOST), and secrets that end in a line break.
+// It never logs a value.
+func WarnUnknown(ctx context.Context, log *slog.Logger, environ []string, specs ...any) {
+	known := knownVariables(specs)
+	instead := map[string]string{}
+	for _, u := range FindUnknown(environ, ownPrefix, specs...) {
+		if !strings.HasPrefix(u.Name, testPrefix) {
+			instead[u.Name] = u.Hint
+		}
+	}
+	for name, value := range unread(environ, known) {
+		if variable, ok := lookAlike(name, known); ok && TrimCR(value) != "" {
+			instead[name] = variable
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(instead)) {
+		attrs := []slog.Attr{slog.String(logging.KeyVariable, name)}
+		switch hint, f := instead[name], known[instead[name]]; {
+		case f.replacement() != "": // setting it as well would be an error
+			attrs = append(attrs, slog.String(logging.KeyDidYouMean, f.replacement()),
+				slog.String(logging.KeyReason, f.replacement()+" is set and takes the place of "+hint))
+		case hint != "":
+			attrs = append(attrs, slog.String(logging.KeyDidYouMean, hint))
+		}
+		log.LogAttrs(ctx, slog.LevelWarn, "environment variable is not read", attrs...)
+	}
+	warnLineEnds(ctx, log, specs)
+}
+
+// isServiceLink recognises the variables that Kubernetes injects for each Service in the namespace,
+// such as QUEEN_PORT_6632_TCP for a Service named queen. They are generated, so they cannot be
+// typos.
+func isServiceLink(links *regexp.Regexp, name, value string) bool {
+	return links.MatchString(name) || strings.HasSuffix(name, "_PORT") && strings.Contains(value, "://")
+}
+
+// nearest returns the known name that is the fewest edits away, at most limit.
+func nearest(name string, known map[string]field, limit int) string {
+	best, hint := limit+1, ""
+	for candidate := range known {
+		d := distance(name, candidate)
+		if d < best || d == best && candidate < hint {
+			best, hint = d, candidate
+		}
+	}
+	if best > limit {
+		return ""
+	}
+	return hint
+}
+
+// distance counts the single-letter edits between two names (Levenshtein).
+func distance(a, b string) int {
+	row := make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := 1; i <= len(a); i++ {
+		diagonal := row[0]
+		row[0] = i
+		for j := 1; j <= len(b); j++ {
+			cost := 1
+			if a[i-1] == b[j-1] {
+				cost = 0
+			}
+			diagonal, row[j] = row[j], min(row[j]+1, row[j-1]+1, diagonal+cost)
+		}
+	}
+	return row[len(b)]
+}

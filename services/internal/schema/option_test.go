@@ -1,0 +1,105 @@
+package schema_test
+
+import (
+	"encoding/json"
+	"io/fs"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/internal/schema"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	queensql "github.com/queenmq/queen/sql"
+)
+
+// withExampleOption returns the embedded files plus the two lines that declare a queue option.
+func withExampleOption(t *testing.T) fstest.MapFS {
+	t.Helper()
+	names, err := fs.Glob(queensql.Files, "procedures/*.sql")
+	require.NoError(t, err)
+	fsys := fstest.MapFS{}
+	for _, name := range append(names, "schema.sql") {
+		text, err := queensql.Files.ReadFile(name)
+		require.NoError(t, err)
+		fsys[name] = &fstest.MapFile{Data: text}
+	}
+	insertBefore := func(name, anchor, line string) {
+		text := string(fsys[name].Data)
+		require.Contains(t, text, anchor)
+		fsys[name].Data = []byte(strings.Replace(text, anchor, line+"\n"+anchor, 1))
+	}
+	insertBefore("schema.sql", "CREATE UNIQUE INDEX IF NOT EXISTS queues_tenant_name_uk",
+		"ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS example_size INTEGER DEFAULT 7;")
+	insertBefore("procedures/012_configure.sql", "('priority',", "('exampleSize', 'example_size', 'integer', '7', 1, 100),")
+	return fsys
+}
+
+func TestAQueueOptionNeedsTwoLinesOfSQL(t *testing.T) {
+	t.Parallel()
+	db := pgtest.New(t)
+	exec(t, db, `SELECT queen.configure_queue_v1('q', '{}')`)
+	files := withExampleOption(t)
+	_, err := schema.ApplyFS(t.Context(), db, files, schema.Options{})
+	require.NoError(t, err)
+
+	require.Equal(t, "7", scan[string](t, db, `SELECT queen.get_queue_v2('q') #>> '{options,exampleSize}'`))
+	for _, c := range []struct{ options, want string }{
+		{`{"exampleSize": 500}`, "100"},
+		{`{"_merge": true}`, "100"},
+		{`{"exampleSize": null}`, "7"},
+	} {
+		require.Equal(t, c.want, scan[string](t, db, `SELECT queen.configure_queue_v1('q', $1::TEXT::JSONB) #>> '{options,exampleSize}'`, c.options))
+		require.Equal(t, c.want, scan[string](t, db, `SELECT r_options ->> 'exampleSize' FROM queen.queues, queen.queue_settings_v2(name, tenant_id)`))
+	}
+	require.Equal(t, "exampleSize", scan[string](t, db, `SELECT queen.configure_queue_v1('q', '{"exampleSize": true}') ->> 'invalid'`))
+
+	exec(t, db, `ALTER TABLE queen.queues ALTER example_size DROP DEFAULT`)
+	result, err := schema.ApplyFS(t.Context(), db, files, schema.Options{})
+	require.NoError(t, err)
+	require.Equal(t, []string{"default of queen.queues.example_size (missing)"}, result.Repaired)
+
+	exec(t, db, `UPDATE queen.schema_files SET sha256 = 'other' WHERE name = 'schema.sql'`)
+	session(t, db, `LOCK TABLE queen.queues IN ROW EXCLUSIVE MODE`)
+	_, err = schema.ApplyFS(t.Context(), db, files, schema.Options{LockBudget: time.Nanosecond})
+	require.NoError(t, err, "re-applying does not lock the table when the column exists")
+}
+
+func TestReplacingOptionsResetsOnlyThoseThatTheCallerKnows(t *testing.T) {
+	t.Parallel()
+	db := pgtest.New(t)
+	_, err := schema.ApplyFS(t.Context(), db, withExampleOption(t), schema.Options{})
+	require.NoError(t, err)
+	tenant := store.DefaultTenant()
+	through := func(call string) func(string) []byte {
+		return func(queue string) []byte { return scan[[]byte](t, db, `SELECT queen.`+call, queue, tenant) }
+	}
+	thisBuild := func(queue string) []byte {
+		doc, err := store.New(db).Configure(t.Context(), tenant, queue, nil, false)
+		require.NoError(t, err)
+		return doc
+	}
+	type options struct{ ExampleSize, LeaseTime, RetryMaxDelay int }
+	type result struct{ Options options }
+	decode := func(doc []byte) (r result) {
+		require.NoError(t, json.Unmarshal(doc, &r))
+		return r
+	}
+	for name, c := range map[string]struct {
+		replace func(queue string) []byte
+		want    result
+	}{
+		"generation 5":          {through(`configure_queue_v1($1, '{}', $2)`), result{options{50, 300, 4}}},
+		"generations 6 and 7":   {through(`configure_queue_v2($1, '{}', $2)`), result{options{50, 300, 300000}}},
+		"this build":            {thisBuild, result{options{50, 300, 300000}}},
+		"knows only the option": {through(`configure_queue_v3($1, '{}', $2, '{exampleSize}')`), result{options{7, 9, 4}}},
+		"knows a later option":  {through(`configure_queue_v3($1, '{}', $2, '{exampleSize,leaseTime,later}')`), result{options{7, 300, 4}}},
+	} {
+		require.Equal(t, result{Options: options{7, 300, 300000}}, decode(c.replace(name)), "%s: a new queue has every default", name)
+		through(`configure_queue_v3($1, '{"exampleSize": 50, "leaseTime": 9, "retryMaxDelay": 4}', $2, '{}')`)(name)
+		require.Equal(t, c.want, decode(c.replace(name)), name)
+	}
+}

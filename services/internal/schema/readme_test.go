@@ -1,0 +1,163 @@
+package schema
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// readmeRows returns the cells, without backquotes, of the table under a heading of sql/README.md.
+func readmeRows(t *testing.T, heading string) (rows [][]string) {
+	t.Helper()
+	text, err := os.ReadFile("../../../sql/README.md")
+	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(text), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for line := range strings.Lines(section) {
+		if strings.HasPrefix(line, "| `") {
+			rows = append(rows, strings.Split(strings.Trim(strings.ReplaceAll(line, "`", ""), "| \n"), " | "))
+		}
+	}
+	require.NotEmpty(t, rows, heading)
+	return rows
+}
+
+// createdIn maps each object of a kind, named without "queen.", to the file that creates it.
+func createdIn(t *testing.T, kind string) map[string]string {
+	t.Helper()
+	files, err := embedded()
+	require.NoError(t, err)
+	found := map[string]string{}
+	for _, f := range files {
+		objects, err := inventory(f.text)
+		require.NoError(t, err)
+		for _, o := range objects {
+			if name, ok := strings.CutPrefix(o.name, kind+" "); ok {
+				found[strings.TrimPrefix(name, "queen.")] = f.name
+			}
+		}
+	}
+	return found
+}
+
+func TestReadmeListsTheAreas(t *testing.T) {
+	t.Parallel()
+	files, err := embedded()
+	require.NoError(t, err)
+	require.Equal(t, mainFile, files[0].name)
+	var areas, listed []string
+	for _, name := range fileNames(files[1:]) {
+		require.Regexp(t, `^[0-9]{3}_[a-z0-9_]+\.sql$`, name)
+		if len(areas) == 0 || !strings.HasPrefix(name, areas[len(areas)-1]+"_") {
+			areas = append(areas, strings.TrimSuffix(name, ".sql"))
+		}
+	}
+	for _, row := range readmeRows(t, "Areas") {
+		listed = append(listed, row[0])
+	}
+	require.Equal(t, areas, listed, "a file starts a listed area or extends the name of its area")
+}
+
+func TestReadmeNamesTheFilesOfTablesAndPublicFunctions(t *testing.T) {
+	t.Parallel()
+	listed := map[string]string{}
+	for _, row := range readmeRows(t, "Tables") {
+		for table := range strings.SplitSeq(row[1], ", ") {
+			listed[table] = row[0]
+		}
+	}
+	require.Equal(t, createdIn(t, "table"), listed)
+	functions := createdIn(t, "function")
+	for _, row := range readmeRows(t, "Public functions") {
+		require.Equal(t, functions[row[0]], row[1], row[0])
+	}
+}
+
+// sqlTexts returns the definition of each function, and the other statements that may call one.
+func sqlTexts(t *testing.T) (functions map[string]string, statements []string) {
+	t.Helper()
+	files, err := embedded()
+	require.NoError(t, err)
+	functions = map[string]string{}
+	for _, f := range files {
+		for s := (scanner{text: f.text}); s.pos < len(f.text); {
+			statement, word, err := s.next()
+			require.NoError(t, err)
+			head, body, err := flatten(statement)
+			require.NoError(t, err)
+			body, _, err = flatten(strings.ReplaceAll(body, "$q$", " ")) // quoted queries call functions too
+			require.NoError(t, err)
+			if m := functionForm.FindStringSubmatch(head); m != nil {
+				functions[m[1]] = head + " " + body
+			} else if word != "DROP" {
+				statements = append(statements, head, body)
+			}
+		}
+	}
+	return functions, statements
+}
+
+// goTexts returns, without comment lines, the Go code through which the services run SQL.
+func goTexts(t *testing.T) (texts []string) {
+	t.Helper()
+	comment := regexp.MustCompile(`(?m)^\s*//.*`)
+	sqlPackages := regexp.MustCompile(`^\.\./(pgdb|schema|store)/`)
+	for _, pattern := range []string{
+		"../*/*.go", "../../*/internal/*/*.go", "../../*/internal/*/*/*.go",
+	} {
+		paths, err := filepath.Glob(pattern)
+		require.NoError(t, err)
+		for _, path := range paths {
+			text, err := os.ReadFile(path)
+			require.NoError(t, err)
+			runsSQL := sqlPackages.MatchString(path) || filepath.Base(path) == "store.go" || strings.Contains(string(text), `/sqlcall"`)
+			if runsSQL && !strings.HasSuffix(path, "_test.go") && !strings.Contains(path, "deprecated") {
+				texts = append(texts, comment.ReplaceAllString(string(text), ""))
+			}
+		}
+	}
+	return texts
+}
+
+// requiredFunctions returns the functions of testdata/required.txt.
+func requiredFunctions(t *testing.T) (names []string) {
+	t.Helper()
+	text, err := os.ReadFile("testdata/required.txt")
+	require.NoError(t, err)
+	for line := range strings.Lines(string(text)) {
+		if name, ok := strings.CutPrefix(line, "function "); ok {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func TestEveryFunctionHasACaller(t *testing.T) {
+	t.Parallel()
+	functions, callers := sqlTexts(t)
+	callers = slices.Concat(callers, goTexts(t), requiredFunctions(t))
+	for _, row := range readmeRows(t, "Public functions") {
+		callers = append(callers, "queen."+row[0])
+	}
+	reference := regexp.MustCompile(`queen\.\w+`)
+	used := map[string]bool{}
+	for ; len(callers) > 0; callers = callers[1:] {
+		for _, name := range reference.FindAllString(callers[0], -1) {
+			if !used[name] {
+				used[name] = true
+				callers = append(callers, functions[name])
+			}
+		}
+	}
+	for name, file := range createdIn(t, "function") {
+		forOlderServices := strings.HasPrefix(file, "099_") || file == "004_log_pop_list_released.sql"
+		if !used["queen."+name] && !forOlderServices {
+			t.Errorf("%s in %s has no caller: see \"Removing a function\" in sql/README.md", name, file)
+		}
+	}
+}

@@ -1,0 +1,143 @@
+package store_test
+
+import (
+	"encoding/json"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/internal/store"
+)
+
+// tenantParameters returns the names of the functions in the package that have a parameter "tenant".
+func tenantParameters(t *testing.T) (names []string) {
+	t.Helper()
+	files, err := filepath.Glob("*.go")
+	require.NoError(t, err)
+	for _, name := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		require.NoError(t, err)
+		for _, decl := range file.Decls {
+			fn, ok := decl.(*ast.FuncDecl)
+			if ok && slices.ContainsFunc(fn.Type.Params.List, func(p *ast.Field) bool {
+				return slices.ContainsFunc(p.Names, func(id *ast.Ident) bool { return id.Name == "tenant" })
+			}) {
+				names = append(names, fn.Name.Name)
+			}
+		}
+	}
+	return names
+}
+
+// addRows gives every slice of structs in v one element, and reports whether v has a field Tenant.
+func addRows(v reflect.Value) (hasTenant bool) {
+	switch {
+	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
+		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		return addRows(v.Index(0))
+	case v.Kind() == reflect.Struct:
+		for field, value := range v.Fields() {
+			if field.IsExported() && (addRows(value) || field.Name == "Tenant") {
+				hasTenant = true
+			}
+		}
+	}
+	return hasTenant
+}
+
+// The store has no database, so a method that goes on without its tenant panics.
+func TestStrictStoreRejectsEveryCallWithoutATenant(t *testing.T) {
+	t.Parallel()
+	named, checked := tenantParameters(t), 0
+	for method, call := range reflect.ValueOf(store.NewStrict(nil, false)).Methods() {
+		hasTenant := slices.Contains(named, method.Name)
+		args := []reflect.Value{reflect.ValueOf(t.Context())}
+		for i := 1; i < call.Type().NumIn(); i++ {
+			args = append(args, reflect.New(call.Type().In(i)).Elem())
+			if args[i].Kind() == reflect.Pointer {
+				args[i].Set(reflect.New(args[i].Type().Elem()))
+			}
+			hasTenant = addRows(args[i]) || hasTenant
+		}
+		if !hasTenant {
+			continue
+		}
+		checked++
+		var out []reflect.Value
+		require.NotPanics(t, func() { out = call.Call(args) }, "%s must go through Store.of", method.Name)
+		err, _ := reflect.TypeAssert[error](out[len(out)-1])
+		require.ErrorIs(t, err, store.ErrNoTenant, method.Name)
+		require.Equal(t, store.Permanent, store.Classify(err))
+		require.False(t, store.Ambiguous(err))
+	}
+	require.Greater(t, checked, 60)
+}
+
+func TestOnlyAStrictStoreRejectsTheZeroTenant(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	zero := segment("q", "p", 1)
+	zero.Tenant = uuid.Nil
+	_, err := store.NewStrict(b.db, false).PushBundle(t.Context(), []store.PushSegment{segment("q", "p", 2), zero}, store.WaitForLocks)
+	require.ErrorIs(t, err, store.ErrNoTenant, "one segment without a tenant is enough")
+	b.queued(zero)
+	var tenants []uuid.UUID
+	b.one([]any{&tenants}, `SELECT array_agg(tenant_id) FROM queen.queues`)
+	require.Equal(t, []uuid.UUID{uuid.Nil}, tenants, "it is not the default tenant")
+}
+
+// tenantPartition creates the partition q/p of a tenant.
+func (b *bench) tenantPartition(tenant uuid.UUID) uuid.UUID {
+	b.t.Helper()
+	s := segment("q", "p", 1)
+	s.Tenant = tenant
+	return b.queued(s).PartitionID
+}
+
+func TestOwnership(t *testing.T) {
+	t.Parallel()
+	b, other := setup(t), uuid.New()
+	ours := b.tenantPartition(store.DefaultTenant())
+	found, err := b.store.HasOtherTenants(t.Context())
+	require.NoError(t, err)
+	require.False(t, found)
+
+	theirs := b.tenantPartition(other)
+	found, err = b.store.HasOtherTenants(t.Context())
+	require.NoError(t, err)
+	require.True(t, found)
+	for tenant, want := range map[uuid.UUID][]uuid.UUID{store.DefaultTenant(): {ours}, other: {theirs}, uuid.New(): nil} {
+		owned, err := b.store.OwnedPartitions(t.Context(), tenant, []uuid.UUID{ours, uuid.New(), theirs})
+		require.NoError(t, err)
+		require.ElementsMatch(t, want, owned)
+	}
+}
+
+// Until a second tenant has a queue, tenancy changes nothing for the default one.
+func TestDefaultTenantUnderTenancy(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	on, off := store.NewStrict(b.db, true), store.NewStrict(b.db, false)
+	observe := func(s *store.Store) (queues, tracedMissing any) {
+		trace := store.Trace{Tenant: store.DefaultTenant(), PartitionID: uuid.NewString(), TransactionID: "t", Data: json.RawMessage(`1`)}
+		return read[document](t)(s.Overview(t.Context(), store.DefaultTenant()))["queues"], read[document](t)(s.RecordTrace(t.Context(), trace))["success"]
+	}
+	expect := func(s *store.Store, queues float64, tracedMissing bool) {
+		t.Helper()
+		gotQueues, gotTraced := observe(s)
+		require.Equal(t, []any{queues, tracedMissing}, []any{gotQueues, gotTraced})
+	}
+	b.tenantPartition(store.DefaultTenant())
+	expect(on, 1, true)
+	b.tenantPartition(uuid.New())
+	expect(on, 1, false)
+	expect(off, 2, true)
+}

@@ -1,0 +1,102 @@
+package store
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/envelope"
+)
+
+// Trace is an event that a consumer records for a message.
+type Trace struct {
+	Tenant        uuid.UUID
+	PartitionID   string // unparsed; the database validates it
+	TransactionID string
+	ConsumerGroup string
+	EventType     string
+	Data          json.RawMessage
+	WorkerID      string
+	Names         []string
+	// Secret says that the caller knows Data to need encryption, so that it is not sent in the clear first.
+	Secret bool
+}
+
+// RecordTrace stores a trace (record_trace_v1). Data that jsonb rejects is stored as {"$raw":
+// base64}, as for a dead letter. It is encrypted if the messages of its partition may be.
+func (s *Store) RecordTrace(ctx context.Context, t Trace) (RawJSON, error) {
+	key := s.keyring().Current()
+	if key == nil || !t.Secret || len(t.Data) == 0 {
+		if doc, err := s.recordClearTrace(ctx, t); key == nil || !MustEncrypt(err) {
+			return doc, err
+		}
+	}
+	return s.recordTrace(ctx, t, key.Seal(nil, t.Data), key)
+}
+
+func (s *Store) recordClearTrace(ctx context.Context, t Trace) (RawJSON, error) {
+	if isRawForm(t.Data) || !fitsJSONB(t.Data) {
+		return s.recordTrace(ctx, t, rawForm(t.Data), nil)
+	}
+	doc, err := s.recordTrace(ctx, t, t.Data, nil)
+	if rejectedByJSONB(err) && uuid.Validate(t.PartitionID) == nil {
+		return s.recordTrace(ctx, t, rawForm(t.Data), nil)
+	}
+	return doc, err
+}
+
+// recordTrace stores data in place of t.Data. It is an envelope under key, unless that is nil.
+func (s *Store) recordTrace(ctx context.Context, t Trace, data []byte, key *envelope.Key) (RawJSON, error) {
+	members := map[string]any{
+		"_tenant": t.Tenant, "partitionId": t.PartitionID, "transactionId": t.TransactionID, "consumerGroup": t.ConsumerGroup,
+		"eventType": t.EventType, "data": json.RawMessage(data), "workerId": t.WorkerID, "traceNames": t.Names, "_tenancy": s.tenancy,
+	}
+	if key != nil {
+		members["keyId"] = key.ID()
+	}
+	body, err := json.Marshal(members)
+	if err != nil {
+		return nil, fmt.Errorf("record trace: write it: %w", err)
+	}
+	return s.of(t.Tenant).confirmed().rawJSON(ctx, "record trace", `SELECT queen.record_trace_v1($1)`, string(body))
+}
+
+// MessageTraces lists the traces of a message, oldest first (get_message_traces_v1).
+func (s *Store) MessageTraces(ctx context.Context, tenant, partition uuid.UUID, txn string, p PageArgs) (RawJSON, error) {
+	return s.of(tenant).traces(ctx, `SELECT queen.get_message_traces_v1($1, $2, $3, $4, $5)`, partition, txn, p.Limit, p.after(), tenant)
+}
+
+// TracesByName lists the traces with a given name, oldest first (get_traces_by_name_v1).
+func (s *Store) TracesByName(ctx context.Context, tenant uuid.UUID, name string, p PageArgs) (RawJSON, error) {
+	return s.of(tenant).traces(ctx, `SELECT queen.get_traces_by_name_v1($1, $2, $3, $4, $5)`, name, p.Limit, p.Offset, p.after(), tenant)
+}
+
+// TraceNames lists trace names, most recently seen first (get_available_trace_names_v1).
+func (s *Store) TraceNames(ctx context.Context, tenant uuid.UUID, p PageArgs) (RawJSON, error) {
+	doc, err := s.of(tenant).rawJSON(ctx, "list traces", `SELECT queen.get_available_trace_names_v1($1, $2, $3, $4)`, p.Limit, p.Offset, p.after(), tenant)
+	return doc, browseError(err)
+}
+
+func (s *Store) traces(ctx context.Context, call string, args ...any) (RawJSON, error) {
+	doc, err := s.rawJSON(ctx, "list traces", call, args...)
+	if err != nil {
+		return nil, browseError(err)
+	}
+	return s.openRows(doc, "traces")
+}
+
+// PageArgs selects one page of a listing.
+type PageArgs struct {
+	Limit, Offset int
+	After         string // the "next" of an earlier page
+}
+
+// after returns the page token, or nil for the first page.
+func (p PageArgs) after() *string {
+	if p.After == "" {
+		return nil
+	}
+	return &p.After
+}

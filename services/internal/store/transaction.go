@@ -1,0 +1,279 @@
+package store
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/queenmq/queen/services/internal/envelope"
+)
+
+// Reasons for a rejected transaction, as the API reports them.
+const (
+	TxReasonDuplicate   = "duplicate"
+	TxReasonAckRejected = "ack_rejected"
+	TxReasonMisaligned  = "misaligned"
+	TxReasonDBError     = "db_error"
+	// These two report key or timer operations that are malformed or too large.
+	TxReasonBadRequest = "bad_request"
+	TxReasonTooLarge   = "payload_too_large"
+)
+
+// TxRefused reports a transaction that was rolled back because of its content.
+//
+//nolint:errname // the name is released
+type TxRefused struct {
+	Reason string
+	Text   string // for the client; ends with "transaction rolled back"
+	cause  error
+}
+
+// Error implements error.
+func (e *TxRefused) Error() string { return e.Text }
+
+// Unwrap returns the database error.
+func (e *TxRefused) Unwrap() error { return e.cause }
+
+const (
+	// sqlstateAckRejected is raised by log_transaction_wire_v1 alone.
+	sqlstateAckRejected = "QT001"
+
+	// raisedByProcedure is PgError.Routine for a RAISE, as opposed to an error of PostgreSQL itself.
+	raisedByProcedure = "exec_stmt_raise"
+
+	rolledBack = "transaction rolled back"
+)
+
+// rejection converts a permanent database error into a TxRefused. It returns nil for any other
+// error, and for a suspension.
+func (t *Transaction) rejection(err error) *TxRefused {
+	var pg *pgconn.PgError
+	if !errors.As(err, &pg) || Classify(err) != Permanent || Ambiguous(err) || Suspended(err) {
+		return nil
+	}
+	rejected := t.kvOrTimerRejection(pg)
+	switch {
+	case rejected != nil:
+	case pg.Code == "23505" && pg.ConstraintName == "": // raised by the procedure, not by an index
+		rejected = &TxRefused{Reason: TxReasonDuplicate, Text: pg.Message}
+	case pg.Code == sqlstateAckRejected:
+		rejected = &TxRefused{Reason: TxReasonAckRejected, Text: pg.Message}
+	case pg.Code == "22023":
+		rejected = &TxRefused{Reason: TxReasonMisaligned, Text: pg.Message}
+	default:
+		rejected = &TxRefused{Reason: TxReasonDBError, Text: pg.Message}
+	}
+	rejected.cause = err
+	if !strings.HasSuffix(rejected.Text, rolledBack) {
+		rejected.Text += "; " + rolledBack
+	}
+	return rejected
+}
+
+// kvOrTimerRejection converts an error of the key or timer operations. It returns nil if the
+// transaction has none, or if they did not cause the error.
+func (t *Transaction) kvOrTimerRejection(pg *pgconn.PgError) *TxRefused {
+	if len(t.KV) == 0 && len(t.Timers) == 0 {
+		return nil
+	}
+	var kv *KVRefused
+	switch {
+	case pg.TableName == "kv" && errors.As(kvError(pg), &kv):
+		if kv.TooLarge {
+			return &TxRefused{Reason: TxReasonTooLarge, Text: kv.Error()}
+		}
+		return &TxRefused{Reason: TxReasonBadRequest, Text: kv.Error()}
+	case pg.Routine == raisedByProcedure && pg.TableName != "log_timers":
+		return nil
+	case rejectedByJSONB(pg): // includes 22023 from the timer procedure and from the base64 decoder
+		return &TxRefused{Reason: TxReasonBadRequest, Text: pg.Message}
+	}
+	return nil
+}
+
+type txPushJSON struct {
+	Queue       string     `json:"queue"`
+	Partition   string     `json:"partition"`
+	Count       int        `json:"count"`
+	HashesHex   string     `json:"hashesHex"`
+	Blob        []byte     `json:"blobB64"` // encoding/json writes bytes as base64
+	Verified    int64      `json:"verified"`
+	Suspects    []int64    `json:"suspects,omitempty"`
+	PartitionID *uuid.UUID `json:"partitionId,omitempty"`
+	Window      int        `json:"window,omitempty"`
+}
+
+type txAckJSON struct {
+	PartitionID uuid.UUID    `json:"partitionId"`
+	Group       string       `json:"group"`
+	Worker      string       `json:"worker,omitempty"`
+	Workers     []string     `json:"workers,omitempty"`
+	Acks        []txHashJSON `json:"acks,omitzero"`
+	failureColumns
+	Old    *OldIDs `json:"old,omitempty"`
+	Upto   *int64  `json:"uptoOff,omitempty"`
+	Count  int     `json:"count,omitempty"`
+	Whole  bool    `json:"whole,omitempty"`
+	Digest string  `json:"digest,omitempty"`
+}
+
+// digestKey is the context key of the bytes that identify the client's request, by which the database
+// recognises a repeat. This package gets no new exported names, so the broker declares the same type.
+type digestKey = struct{ TransactionDigest struct{} }
+
+type txHashJSON struct {
+	Hash   string    `json:"h"`
+	Status AckStatus `json:"status"`
+	Offset *int64    `json:"offset,omitempty"`
+}
+
+func (t Transaction) encode(ctx context.Context, key *envelope.Key) ([]byte, error) {
+	pushes := make([]txPushJSON, len(t.Pushes))
+	for i := range t.Pushes {
+		p := &t.Pushes[i]
+		pushes[i] = txPushJSON{
+			Queue: p.Queue, Partition: p.Partition, Count: p.Count, HashesHex: hex.EncodeToString(p.Hashes), Blob: p.Blob,
+			Verified: p.Verified, Suspects: p.Suspects, Window: p.Window,
+		}
+		if p.PartitionID != uuid.Nil {
+			pushes[i].PartitionID = &p.PartitionID
+		}
+	}
+	acks := make([]txAckJSON, len(t.Acks))
+	for i := range t.Acks {
+		a := &t.Acks[i]
+		if len(a.Statuses) != len(a.Hashes) {
+			return nil, &TxRefused{Reason: TxReasonMisaligned, Text: fmt.Sprintf("ack %d has %d hashes and %d statuses; %s",
+				i, len(a.Hashes), len(a.Statuses), rolledBack)}
+		}
+		if a.Offsets != nil && len(a.Offsets) != len(a.Hashes) {
+			return nil, &TxRefused{Reason: TxReasonMisaligned, Text: fmt.Sprintf("ack %d has %d hashes and %d offsets; %s",
+				i, len(a.Hashes), len(a.Offsets), rolledBack)}
+		}
+		acks[i] = a.encode(key)
+		if digests, ok := ctx.Value(digestKey{}).([]byte); ok && !a.Whole {
+			acks[i].Digest = hex.EncodeToString(digests)
+		}
+	}
+	request := map[string]any{"pushes": pushes, "acks": acks, "_tenant": t.Tenant, "requireConditions": true}
+	for name, ops := range map[string]json.RawMessage{"kv": t.KV, "timers": t.Timers} {
+		if len(ops) == 0 {
+			continue
+		}
+		if !json.Valid(ops) {
+			return nil, &TxRefused{Reason: TxReasonBadRequest, Text: fmt.Sprintf("%s is not valid JSON; %s", name, rolledBack)}
+		}
+		request[name] = ops
+	}
+	if t.ProducerSub != "" {
+		request["_producerSub"] = t.ProducerSub
+	}
+	return json.Marshal(request)
+}
+
+func (a *TxAck) encode(key *envelope.Key) txAckJSON {
+	out := txAckJSON{PartitionID: a.PartitionID, Group: a.Group, Worker: a.Worker, Workers: a.Workers}
+	if a.Whole {
+		out.Upto, out.Count, out.Whole = &a.End, len(a.Hashes), true
+		return out
+	}
+	out.Acks, out.Old = make([]txHashJSON, len(a.Hashes)), a.Old
+	out.failureColumns = columnsOf(a.Failures, key)
+	for k := range a.Hashes {
+		out.Acks[k] = txHashJSON{Hash: hex.EncodeToString(a.Hashes[k][:]), Status: a.Statuses[k]}
+		if a.Offsets != nil {
+			out.Acks[k].Offset = &a.Offsets[k]
+		}
+	}
+	return out
+}
+
+// Transaction applies pushes, acks, key operations and timer operations atomically
+// (log_transaction_wire_v1). It returns *TxRefused if the request is rejected, and *KVPrecondition
+// if a required key write fails its condition. In both cases nothing is written. A *KVPrecondition
+// wraps a *TxRefused if an ack had also been applied before.
+func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResult, error) {
+	body, err := t.encode(ctx, s.keyring().Current())
+	if err != nil {
+		return TransactionResult{}, fmt.Errorf("transaction: write the request: %w", err)
+	}
+	cursors := make([]CursorKey, len(t.Acks))
+	for i := range t.Acks {
+		cursors[i] = CursorKey{t.Acks[i].PartitionID, t.Acks[i].Group}
+	}
+	s = s.of(t.Tenant).confirmedIf(func() bool { return len(t.Pushes)+len(t.Acks) == 0 })
+	text, err := s.cursorsLastJSON(ctx, "transaction", t.Tenant, cursors, `SELECT queen.log_transaction_wire_v1($1)`, body)
+	if err != nil {
+		var lost *KVPrecondition
+		if errors.As(kvError(err), &lost) {
+			return TransactionResult{}, lost
+		}
+		if rejected := t.rejection(err); rejected != nil {
+			return TransactionResult{}, rejected
+		}
+		return TransactionResult{}, err
+	}
+	return decodeTransaction(text, t)
+}
+
+func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
+	var resp struct {
+		Pushes []struct {
+			BaseOffset  int64     `json:"baseOffset"`
+			CreatedAt   time.Time `json:"createdAt"`
+			PartitionID uuid.UUID `json:"partitionId"`
+		} `json:"pushes"`
+		Acks []struct {
+			ackResult
+			Index int `json:"index"`
+		} `json:"acks"`
+		KV     RawJSON       `json:"kv"`
+		Timers RawJSON       `json:"timers"`
+		Purged []OffsetRange `json:"purged"`
+	}
+	if err := json.Unmarshal(text, &resp); err != nil {
+		return TransactionResult{}, fmt.Errorf("transaction: %w: %w", errUnreadable, err)
+	}
+	if resp.Purged != nil && len(resp.Purged) == len(t.Acks) {
+		return TransactionResult{Purged: resp.Purged}, nil
+	}
+	if len(resp.Pushes) != len(t.Pushes) || len(resp.Acks) != len(t.Acks) {
+		return TransactionResult{}, fmt.Errorf("transaction: %w: %d and %d results for %d pushes and %d acks", errUnreadable,
+			len(resp.Pushes), len(resp.Acks), len(t.Pushes), len(t.Acks))
+	}
+	result := TransactionResult{Acks: make([]AckOutcome, len(t.Acks)), KV: resp.KV}
+	if len(resp.Timers) > 0 {
+		var err error
+		if result.Timers, err = timersApplied(resp.Timers); err != nil {
+			return TransactionResult{}, fmt.Errorf("transaction: %w", err)
+		}
+	}
+	for _, p := range resp.Pushes {
+		result.Pushes = append(result.Pushes, PushVerdict{
+			Status: PushQueued, PartitionID: p.PartitionID, BaseOffset: p.BaseOffset, CreatedAt: p.CreatedAt,
+		})
+	}
+	for _, a := range resp.Acks {
+		if a.Index < 0 || a.Index >= len(t.Acks) {
+			return TransactionResult{}, fmt.Errorf("transaction: %w: result for ack %d of %d", errUnreadable, a.Index, len(t.Acks))
+		}
+		result.Acks[a.Index] = a.outcome()
+		if a.Effects != nil {
+			if result.Effects == nil {
+				result.Effects = make(map[int]AckEffects)
+			}
+			result.Effects[a.Index] = a.Effects
+		}
+		if t.Acks[a.Index].Whole {
+			result.Acks[a.Index].Released = true // otherwise the transaction would have been rejected
+		}
+	}
+	return result, nil
+}

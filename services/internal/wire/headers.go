@@ -1,0 +1,37 @@
+package wire
+
+import (
+	"bytes"
+
+	"github.com/queenmq/queen/services/internal/headers"
+)
+
+const memberHeaders = "headers"
+
+// Headers reads the member "headers" as headers.Parse does.
+func (f *Fields) Headers() []byte { return f.headersAfter(nil) }
+
+func (f *Fields) headersAfter(previous []byte) []byte {
+	parsed, err := parseHeaders(f.Raw(memberHeaders), previous)
+	if err != nil {
+		f.Fail(f.failure("%v", err))
+	}
+	return parsed
+}
+
+// parseHeaders returns previous, the headers of the item before, if raw is the same text. The items
+// of a request often repeat their headers.
+func parseHeaders(raw, previous []byte) ([]byte, error) {
+	if bytes.Equal(raw, previous) {
+		return previous, nil
+	}
+	return headers.Parse(raw)
+}
+
+// appendHeaders appends the member "headers" after a comma, or nothing if there are none.
+func appendHeaders(dst, object []byte) []byte {
+	if len(object) == 0 {
+		return dst
+	}
+	return append(append(dst, `,"headers":`...), object...)
+}
