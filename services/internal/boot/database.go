@@ -20,8 +20,8 @@ type Database struct {
 	*pgdb.DB
 	wait time.Duration
 	log  *slog.Logger
-	// keepWaiting may be nil. It is a pointer so that the released type stays comparable.
-	keepWaiting *func(context.Context, error) bool
+	// keepWaiting is nil unless KeepWaiting was called.
+	keepWaiting func(context.Context, error) bool
 
 	settings   atomic.Pointer[map[string]string] // as last read by checkSettings
 	conditions atomic.Pointer[conditions]        // as last read by checkConditions
@@ -58,7 +58,7 @@ func (d *Database) AwaitPrimary(ctx context.Context) error {
 			return err
 		}
 		if d.keepWaiting != nil {
-			(*d.keepWaiting)(ctx, err)
+			d.keepWaiting(ctx, err)
 		}
 		if time.Since(logged) >= waitLogInterval {
 			logged = time.Now()
@@ -108,7 +108,7 @@ func (d *Database) Run(ctx context.Context) error {
 
 // KeepWaiting registers a function that is called for each failed attempt of a startup step. While it
 // returns true, the configured wait does not end the step. Call it before the first step.
-func (d *Database) KeepWaiting(keep func(context.Context, error) bool) { d.keepWaiting = &keep }
+func (d *Database) KeepWaiting(keep func(context.Context, error) bool) { d.keepWaiting = keep }
 
 // Reserve opens the first connection of another pool if there is a pooler. Otherwise this pool
 // could take all of the pooler's sessions before the other is used.

@@ -48,7 +48,7 @@ func (d *Database) retryFor(ctx context.Context, wait time.Duration, what string
 		switch {
 		case !retryable(err):
 			return err
-		case d.keepWaiting != nil && (*d.keepWaiting)(ctx, err):
+		case d.keepWaiting != nil && d.keepWaiting(ctx, err):
 			deadline = time.Now().Add(max(wait, keptAttemptTime))
 		case time.Now().Add(pause).After(deadline):
 			return err

@@ -52,9 +52,9 @@ func (c Config) Validate() error {
 		})
 	}
 	for _, p := range c.peers() {
-		if !isHost(p.host) {
+		if !p.valid() {
 			problems = append(problems, &config.ValueError{
-				Name: "QUEEN_MESH_PEERS", Value: p.host, Allowed: "a comma separated list of host or host:port",
+				Name: "QUEEN_MESH_PEERS", Value: p.entry, Allowed: "a comma separated list of host or host:port, with ports from 1 to 65535,",
 			})
 		}
 	}
@@ -63,8 +63,8 @@ func (c Config) Validate() error {
 			Name: "QUEEN_MESH_BIND_ADDR", Value: c.BindAddr, Allowed: "a host name or an IP address without a port (the port is QUEEN_MESH_PORT)",
 		})
 	}
-	if a := c.AdvertiseHost; a != "" && !isHost(parsePeer(a, c.Port).host) {
-		problems = append(problems, &config.ValueError{Name: "QUEEN_MESH_ADVERTISE_HOST", Value: a, Allowed: "host or host:port"})
+	if a := c.AdvertiseHost; a != "" && !parsePeer(a, c.Port).valid() {
+		problems = append(problems, &config.ValueError{Name: "QUEEN_MESH_ADVERTISE_HOST", Value: a, Allowed: "host or host:port, with a port from 1 to 65535,"})
 	}
 	return errors.Join(problems...)
 }
@@ -83,7 +83,12 @@ func isHost(s string) bool {
 type peer struct {
 	host string
 	port int
+	// entry is the text, without a scheme and a path. badPort means that its port is no number from 1 to maxPort.
+	entry   string
+	badPort bool
 }
+
+func (p peer) valid() bool { return isHost(p.host) && !p.badPort }
 
 func (c Config) peers() []peer {
 	var list []peer
@@ -95,8 +100,7 @@ func (c Config) peers() []peer {
 	return list
 }
 
-// parsePeer is lenient, for compatibility with existing peer lists. It strips a scheme and a path,
-// and replaces an invalid port with the default.
+// parsePeer strips a scheme and a path, which the peer lists of the original Queen have. port is the default.
 func parsePeer(entry string, port int) peer {
 	if _, rest, ok := strings.Cut(entry, "://"); ok {
 		entry = rest
@@ -104,14 +108,12 @@ func parsePeer(entry string, port int) peer {
 	entry, _, _ = strings.Cut(entry, "/")
 	entry = strings.TrimSpace(entry)
 	if net.ParseIP(strings.Split(entry, "%")[0]) != nil { // a bare IPv6 address contains colons
-		return peer{entry, port}
+		return peer{host: entry, port: port, entry: entry}
 	}
 	i := strings.LastIndexByte(entry, ':')
 	if i < 0 || strings.HasSuffix(entry, "]") {
-		return peer{strings.Trim(entry, "[]"), port}
+		return peer{host: strings.Trim(entry, "[]"), port: port, entry: entry}
 	}
-	if n, err := strconv.Atoi(strings.TrimSpace(entry[i+1:])); err == nil && n >= 1 && n <= maxPort {
-		port = n
-	}
-	return peer{strings.Trim(strings.TrimSpace(entry[:i]), "[]"), port}
+	port, err := strconv.Atoi(strings.TrimSpace(entry[i+1:]))
+	return peer{host: strings.Trim(strings.TrimSpace(entry[:i]), "[]"), port: port, entry: entry, badPort: err != nil || port < 1 || port > maxPort}
 }

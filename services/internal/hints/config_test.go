@@ -98,10 +98,6 @@ func TestPeersAreReadLeniently(t *testing.T) {
 		"http://queen-1:7000":         {"queen-1", 7000},
 		"tcp://queen-1":               {"queen-1", 6633},
 		"https://queen.svc:7000/path": {"queen.svc", 7000},
-		"queen-1:":                    {"queen-1", 6633},
-		"queen-1:mesh":                {"queen-1", 6633},
-		"queen-1:0":                   {"queen-1", 6633},
-		"queen-1:65536":               {"queen-1", 6633},
 		"queen-1 : 65535":             {"queen-1", 65535},
 		"10.0.0.1:1":                  {"10.0.0.1", 1},
 		"[::1]:7000":                  {"::1", 7000},
@@ -110,6 +106,15 @@ func TestPeersAreReadLeniently(t *testing.T) {
 	} {
 		host, port := hints.Peer(entry, 6633)
 		require.Equal(t, want, peer{host, port}, entry)
+	}
+}
+
+func TestAnInvalidPortIsRejected(t *testing.T) {
+	for _, entry := range []string{"queen-1:", "queen-1:mesh", "queen-1:0", "queen-1:65536"} {
+		clean(t, "QUEEN_SYNC_SECRET", "sesame", "QUEEN_MESH_PEERS", "queen-0,"+entry, "QUEEN_MESH_ADVERTISE_HOST", entry)
+		err := config.Load(&hints.Config{})
+		require.ErrorContains(t, err, `QUEEN_MESH_PEERS="`+entry+`": a comma separated list of host or host:port, with ports from 1 to 65535`)
+		require.ErrorContains(t, err, `QUEEN_MESH_ADVERTISE_HOST="`+entry+`": host or host:port, with a port from 1 to 65535`)
 	}
 }
 

@@ -80,7 +80,7 @@ func (m *members) set(name string, to *member) (known bool) {
 func (m *members) markReplaced(next *member) {
 	for name, other := range m.byName {
 		switch {
-		case other.addr != next.addr, next.meta.Since == 0: // a released broker sends no start time
+		case other.addr != next.addr:
 		case other.meta.Since > next.meta.Since:
 			next.replaced = true
 		default:

@@ -18,9 +18,8 @@ const (
 
 // Config sets the log level and format.
 type Config struct {
-	// Level is the minimum level to log. RUST_LOG takes precedence over LOG_LEVEL, as in the
-	// original Queen.
-	Level Level `envconfig:"RUST_LOG" alias:"LOG_LEVEL" default:"info"`
+	// Level is the minimum level to log. RUST_LOG is its name in the original Queen.
+	Level Level `envconfig:"LOG_LEVEL" alias:"RUST_LOG" default:"info"`
 	// JSON switches from text to one JSON object per line.
 	JSON bool `envconfig:"QUEEN_LOG_JSON" default:"false"`
 }

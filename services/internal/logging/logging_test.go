@@ -23,19 +23,19 @@ func TestLevelReadsTheNamesItPrints(t *testing.T) {
 	}
 }
 
-func TestConfigPrefersTheOlderNameAndRejectsFilters(t *testing.T) {
-	t.Setenv("LOG_LEVEL", "error")
-	t.Setenv("RUST_LOG", "DEBUG")
+func TestConfigPrefersLogLevelAndRejectsFilters(t *testing.T) {
+	t.Setenv("RUST_LOG", "error")
+	t.Setenv("LOG_LEVEL", "DEBUG")
 	var cfg logging.Config
 	require.NoError(t, config.Load(&cfg))
 	require.Equal(t, slog.LevelDebug, slog.Level(cfg.Level))
 
-	t.Setenv("RUST_LOG", "")
+	t.Setenv("LOG_LEVEL", "")
 	require.NoError(t, config.Load(&cfg))
 	require.Equal(t, slog.LevelError, slog.Level(cfg.Level))
 
-	t.Setenv("LOG_LEVEL", "info,queen::pop=debug")
-	require.ErrorContains(t, config.Load(&cfg), `LOG_LEVEL="info,queen::pop=debug": one level out of trace, debug`)
+	t.Setenv("RUST_LOG", "info,queen::pop=debug")
+	require.ErrorContains(t, config.Load(&cfg), `RUST_LOG="info,queen::pop=debug": one level out of trace, debug`)
 }
 
 func TestJSONLinesCarryTheSpanOfTheContext(t *testing.T) {

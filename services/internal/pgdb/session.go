@@ -105,7 +105,6 @@ func (db *DB) Keys() *envelope.Keyring { return db.cfg.Keys }
 // whether the database has changed.
 func (db *DB) prepareSession(ctx context.Context, conn *pgx.Conn) error {
 	acceptUUIDs(conn.TypeMap())
-	acceptArrays(conn.TypeMap())
 	if err := db.pooler.check(ctx, conn.PgConn(), &conn.Config().Config); err != nil {
 		return err
 	}

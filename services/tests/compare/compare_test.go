@@ -42,7 +42,6 @@ func TestInvalidFlagsAreNamed(t *testing.T) {
 		"-table keys":               `unknown name "keys", choose from queues,`,
 		"-before HEAD -b-queen .":   "either -before or -b-queen",
 		"-groups 101":               "from 0 to 100",
-		"-client-ids=false":         "always sent",
 		"-balancing queue":          "connection or request",
 		"-random":                   "needs -rate",
 		"-queues 65":                "-partitions",
@@ -79,22 +78,14 @@ func TestPlan(t *testing.T) {
 	require.Equal(t, "custom-1/queen custom/queen", planned(parse(t, "-only custom -brokers 2 -rounds 1")))
 }
 
-func TestNamesAndFlagsOfEarlierReleases(t *testing.T) {
-	t.Setenv("QUEEN_HOTLIST", "0")
+func TestVariablesOfTheServices(t *testing.T) {
+	t.Setenv("QUEEN_FORWARDING", "0")
 	t.Setenv("PG_URL", "other")
-	for _, r := range parse(t, "-list").rows {
-		require.NotContains(t, formerRows, r.name)
-	}
-	for name := range formerRows {
-		require.NotEmpty(t, parse(t, "-only "+name).rows)
-	}
-	o := parse(t, "-table broker -only w4,dedup -rounds 1 -history 500 -w4-partitions 200 -client-ids -broker a -b-broker b")
+	o := parse(t, "-table broker -only spread,dedup -rounds 1 -broker a -b-broker b")
 	require.Equal(t, "spread/queen spread/queen-b pushes/queen pushes/queen-b dedup/queen dedup/queen-b", planned(o))
-	require.Contains(t, o.env, "QUEEN_HOTLIST=0")
+	require.Contains(t, o.env, "QUEEN_FORWARDING=0")
 	require.NotContains(t, o.env, "PG_URL=other")
 	require.Empty(t, parse(t, "").env)
-	require.Equal(t, 200, o.rows[0].load.Partitions)
-	require.Equal(t, 500, o.rows[2].load.Stored)
 	require.Equal(t, []string{"A=1", "B=x=1,y=2"}, parse(t, "-b-env A=1,B=x=1,y=2").envB)
 }
 

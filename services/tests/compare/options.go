@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -60,7 +61,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.Func("b-env", "`NAME=VALUE` for "+queenB+" only, which it adds if there is no -b-queen; may be repeated", addVariable(&o.envB))
 	flags.StringVar(&o.pgmq, "pgmq", "", "the SQL `file` that installs pgmq (default: download it from PyPI)")
 	flags.StringVar(&o.json, "json", ".bin/compare.json", "`file` for all measurements; empty for none")
-	custom, resize := customFlags(flags), formerFlags(flags)
+	custom := customFlags(flags)
 	if err := flags.Parse(args); err != nil {
 		return o, errors.Join(errUsage, err)
 	}
@@ -98,7 +99,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	if err != nil {
 		return o, err
 	}
-	if err := o.selectRows(resize(allRows(o.divisor, customLoad)), *table, *only); err != nil {
+	if err := o.selectRows(allRows(o.divisor, customLoad), *table, *only); err != nil {
 		return o, err
 	}
 	return o, o.selectSystems(*systems)
@@ -118,10 +119,8 @@ func addVariable(env *[]string) func(string) error {
 }
 
 // parseNames splits a comma-separated list, replaces aliases, and rejects names that are not allowed.
-func parseNames(flag, list string, allowed []string, aliases map[string]string) (names []string, err error) {
-	for name := range strings.FieldsSeq(strings.ToLower(strings.ReplaceAll(list, ",", " "))) {
-		names = append(names, strings.Fields(cmp.Or(aliases[name], name))...)
-	}
+func parseNames(flag, list string, allowed []string) ([]string, error) {
+	names := strings.Fields(strings.ToLower(strings.ReplaceAll(list, ",", " ")))
 	for _, name := range names {
 		if !slices.Contains(allowed, name) {
 			return nil, fmt.Errorf("%s: unknown name %q, choose from %s", flag, name, strings.Join(allowed, ", "))
@@ -143,7 +142,7 @@ func (o *options) selectRows(rows []row, table, list string) error {
 	for i, r := range rows {
 		allowed[i] = r.name
 	}
-	names, err := parseNames("-only", list, allowed, formerRows)
+	names, err := parseNames("-only", list, allowed)
 	if len(names) == 0 {
 		for _, r := range rows {
 			inTable := r.table == cmp.Or(table, tables[0].name)
@@ -162,7 +161,7 @@ func (o *options) selectRows(rows []row, table, list string) error {
 }
 
 func (o *options) selectSystems(list string) error {
-	names, err := parseNames("-systems", list, systemNames, nil)
+	names, err := parseNames("-systems", list, systemNames)
 	if err != nil {
 		return err
 	}
@@ -216,4 +215,13 @@ func (o options) plan() []step {
 		}
 	}
 	return steps
+}
+
+// tuning matches the variables that tune the services. It leaves out those that could lead them to
+// another database, and those of authentication.
+var tuning = regexp.MustCompile(`^((QUEEN|DB|POP|DEFAULT|RETENTION|PARTITION|STATS|METRICS|LOG|OTEL)_|GO(GC|MEMLIMIT|MAXPROCS|DEBUG)=)`)
+
+// inherited returns the variables that the services take from the environment with the tables of `make bench`.
+func inherited() []string {
+	return slices.DeleteFunc(os.Environ(), func(setting string) bool { return !tuning.MatchString(setting) })
 }

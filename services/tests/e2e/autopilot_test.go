@@ -90,7 +90,7 @@ func TestAutopilotIsIgnoredOutsideAGroupsPopOfAQueue(t *testing.T) {
 func TestAutopilotFollowsTheBrokersSettings(t *testing.T) {
 	t.Parallel()
 	for setting, want := range map[string]any{
-		"QUEEN_POP_AUTOPILOT=off": nil, "QUEEN_POP_AUTOPILOT=shadow": nil, "QUEEN_HOTLIST=0": nil,
+		"QUEEN_POP_AUTOPILOT=off": nil, "QUEEN_HOTLIST=0": nil,
 		"QUEEN_POP_AUTOPILOT_BATCH=30": object{"partitions": 30.0, "batch": 30.0},
 		"QUEEN_HTTP_FAST_PATH=0":       object{"partitions": 100.0, "batch": 100.0},
 	} {

@@ -61,7 +61,6 @@ type Config struct {
 	Logging    logging.Config
 	Rates      Rates
 	Telemetry  telemetry.Settings
-	Retired    Retired
 }
 
 // Server configures the process and its client listener.
@@ -281,19 +280,10 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "tls", &c.TLS)
 	env.Show(ctx, log, "encryption", &c.Encryption)
 	env.Show(ctx, log, "logging", &c.Logging)
-	env.Show(ctx, log, "retired", &c.Retired)
 	env.Show(ctx, log, "rates", &c.Rates)
 	env.Show(ctx, log, "telemetry", &c.Telemetry)
-	c.warn(ctx, log)
-	env.WarnUnknown(ctx, log, os.Environ(), c)
-}
-
-func (c *Config) warn(ctx context.Context, log *slog.Logger) {
-	c.Retired.warn(ctx, log)
-	if c.KV.MaxReadBytes < kvReadBytes {
-		log.WarnContext(ctx, "the bytes that a call may read are fixed in the database, at 4194304", slog.String(logging.KeyVariable, "QUEEN_KV_MAX_READ_BYTES"))
-	}
 	c.Postgres.WarnTrust(ctx, log)
+	env.WarnUnknown(ctx, log, os.Environ(), c)
 }
 
 // The fixed terms of the memory formula, which is the chart's queen.memory.

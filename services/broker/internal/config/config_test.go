@@ -62,7 +62,7 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 			MaxParked: 20000, SegmentCacheMB: 32,
 		},
 		KV: config.KV{
-			KVLimits: config.KVLimits{MaxValueBytes: 65536, MaxKeyBytes: 512, MaxOps: 256, MaxKeys: 1024}, MaxReadBytes: 4194304, PrefixLimit: 1000, ShedAfter: 5,
+			KVLimits: config.KVLimits{MaxValueBytes: 65536, MaxKeyBytes: 512, MaxOps: 256, MaxKeys: 1024}, PrefixLimit: 1000, ShedAfter: 5,
 			QuotaConfig: limits.QuotaConfig{
 				ReadRate: 200, ReadBurst: 400, WriteRate: 100, WriteBurst: 200, BrokerRate: 2000, MaxTenants: 10000,
 				Refresh: 30 * time.Second, ReleasePercent: 90, HotPercent: 80, Horizon: 90 * 24 * time.Hour,
@@ -109,7 +109,7 @@ func TestMetricsAreWrittenOnceASecondAtMost(t *testing.T) {
 }
 
 func TestAutopilotHasModesAndABoundedBatch(t *testing.T) {
-	for mode, on := range map[string]bool{"on": true, "ON": true, "off": false, "shadow": false} {
+	for mode, on := range map[string]bool{"on": true, "ON": true, "off": false} {
 		for _, batch := range []string{"1", "10000"} {
 			cleanEnv(t, "QUEEN_POP_AUTOPILOT", mode, "QUEEN_POP_AUTOPILOT_BATCH", batch)
 			got, err := config.Load()
@@ -120,7 +120,7 @@ func TestAutopilotHasModesAndABoundedBatch(t *testing.T) {
 	for _, batch := range []string{"0", "10001"} {
 		cleanEnv(t, "QUEEN_POP_AUTOPILOT", "auto", "QUEEN_POP_AUTOPILOT_BATCH", batch)
 		_, err := config.Load()
-		require.ErrorContains(t, err, `QUEEN_POP_AUTOPILOT="auto": on, off or shadow is allowed`)
+		require.ErrorContains(t, err, `QUEEN_POP_AUTOPILOT="auto": on or off is allowed`)
 		require.ErrorContains(t, err, `QUEEN_POP_AUTOPILOT_BATCH="`+batch+`": a whole number between 1 and 10000 is allowed`)
 	}
 }
@@ -249,7 +249,7 @@ func TestShowMasksSecretsAndWarnsAboutMistakes(t *testing.T) {
 		`ssl_trust=accept-any ssl_verified=false`,
 		`msg="config: engine" QUEEN_PUSH_DEADLINE_MS=10000 QUEEN_V2_ZSTD_LEVEL=3 QUEEN_ADMISSION_POOL_RESERVE=8 QUEEN_CACHE_REFRESH_INTERVAL_MS=60000 QUEEN_FORWARDING=true QUEEN_QUEUE_DEFAULTS="" slots=32`,
 		`msg="config: flow" DEFAULT_TIMEOUT=30000`,
-		`msg="config: logging" RUST_LOG=info QUEEN_LOG_JSON=false`,
+		`msg="config: logging" LOG_LEVEL=info QUEEN_LOG_JSON=false`,
 		`level=WARN msg="environment variable is not read" variable=QUEEN_MAX_BODY_BYTE did_you_mean=QUEEN_MAX_BODY_BYTES`,
 		`level=WARN msg="environment variable is not read" variable=QUEEN_SWEEPER_LEASE_MS` + "\n",
 		`level=WARN msg="environment variable is not read" variable=QUEEN_SEG_PUSH_INIT`,

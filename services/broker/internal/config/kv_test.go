@@ -3,12 +3,10 @@ package config_test
 import (
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/broker/internal/config"
-	"github.com/queenmq/queen/services/internal/testing/logtest"
 )
 
 func TestCeilingsOfKeysAreBroughtIntoTheirBounds(t *testing.T) {
@@ -21,7 +19,6 @@ func TestCeilingsOfKeysAreBroughtIntoTheirBounds(t *testing.T) {
 		{"QUEEN_KV_MAX_KEY_BYTES", 1, 512, func(k config.KV) int { return k.MaxKeyBytes }},
 		{"QUEEN_KV_MAX_OPS_PER_CALL", 1, 256, func(k config.KV) int { return k.MaxOps }},
 		{"QUEEN_KV_MAX_KEYS_PER_CALL", 1, 4096, func(k config.KV) int { return k.MaxKeys }},
-		{"QUEEN_KV_MAX_READ_BYTES", 1, 4194304, func(k config.KV) int { return k.MaxReadBytes }},
 		{"QUEEN_KV_PREFIX_LIMIT", 1, 1000, func(k config.KV) int { return k.PrefixLimit }},
 		{"QUEEN_KV_QUOTA_RELEASE_PERCENT", 1, 99, func(k config.KV) int { return k.ReleasePercent }},
 		{"QUEEN_KV_QUOTA_HOT_PERCENT", 1, 100, func(k config.KV) int { return k.HotPercent }},
@@ -125,15 +122,4 @@ func TestGrantsAreRequiredWithTenancyOrExplicitly(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, []bool{got.KV.RequireGrant, got.KV.ExemptDefault}, value)
 	}
-}
-
-func TestReadBytesThatDoNothingAreWarnedAbout(t *testing.T) {
-	cleanEnv(t, "QUEEN_KV_MAX_READ_BYTES", "1000")
-	got, err := config.Load()
-	require.NoError(t, err)
-	require.Equal(t, 30*time.Second, got.KV.Refresh)
-	log, lines := logtest.NewRecorder()
-	got.Show(t.Context(), log)
-	require.Contains(t, lines.String(), "QUEEN_KV_MAX_READ_BYTES")
-	require.Contains(t, lines.String(), "the bytes that a call may read are fixed in the database")
 }

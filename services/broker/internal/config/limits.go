@@ -2,8 +2,6 @@ package config
 
 import (
 	"cmp"
-	"context"
-	"log/slog"
 	"net"
 	"os"
 	"slices"
@@ -13,7 +11,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	env "github.com/queenmq/queen/services/internal/config"
-	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/rates"
 )
 
@@ -59,7 +56,7 @@ type PopFusion struct {
 
 // Autopilot configures pops with autopilot=true.
 type Autopilot struct {
-	// Mode is on or off. Shadow is accepted for compatibility and means off.
+	// Mode is on or off.
 	Mode string `envconfig:"QUEEN_POP_AUTOPILOT" default:"on"`
 	// Batch is the largest batch that the broker chooses.
 	Batch int `envconfig:"QUEEN_POP_AUTOPILOT_BATCH" default:"100" between:"1,10000"`
@@ -83,8 +80,8 @@ type Acks struct {
 
 // Validate checks the mode, whose spelling the log keeps.
 func (a Autopilot) Validate() error {
-	if !slices.Contains([]string{"on", "off", "shadow"}, strings.ToLower(a.Mode)) {
-		return &env.ValueError{Name: "QUEEN_POP_AUTOPILOT", Value: a.Mode, Allowed: "on, off or shadow"}
+	if !slices.Contains([]string{"on", "off"}, strings.ToLower(a.Mode)) {
+		return &env.ValueError{Name: "QUEEN_POP_AUTOPILOT", Value: a.Mode, Allowed: "on or off"}
 	}
 	return nil
 }
@@ -121,8 +118,6 @@ func (c *Config) OwnerIdentity() string {
 // limits on one call, so those values are clamped to its range.
 type KV struct {
 	KVLimits
-	// MaxReadBytes is accepted for compatibility and ignored. The limit is fixed at 4 MiB per call.
-	MaxReadBytes int `envconfig:"QUEEN_KV_MAX_READ_BYTES" default:"4194304" floor:"1" ceiling:"4194304"`
 	// PrefixLimit is the largest page of a prefix listing.
 	PrefixLimit int `envconfig:"QUEEN_KV_PREFIX_LIMIT" default:"1000" floor:"1" ceiling:"1000"`
 
@@ -153,9 +148,6 @@ type KVLimits struct {
 	// MaxKeys counts all that a getMany or getPrefix may return.
 	MaxKeys int `envconfig:"QUEEN_KV_MAX_KEYS_PER_CALL" default:"1024" floor:"1" ceiling:"4096"`
 }
-
-// kvReadBytes is the database's limit on the values in one response.
-const kvReadBytes = 4194304
 
 // requireGrants requires grants under tenancy, unless a variable says otherwise.
 func (c *Config) requireGrants() {
@@ -209,26 +201,4 @@ type Rates struct {
 	rates.Config
 	// TopQueues is how many of the busiest queues get a line of their own.
 	TopQueues int `envconfig:"QUEEN_LOG_TOPN_QUEUES" default:"10" between:"0,10000" floor:"1"`
-}
-
-// Retired holds the tuning variables whose mechanisms are gone. Any value is accepted.
-type Retired struct {
-	PushShards    string `envconfig:"QUEEN_V2_FUSION_SHARDS"`
-	HotlistShards string `envconfig:"QUEEN_HOTLIST_SHARDS"`
-	PopJobs       string `envconfig:"QUEEN_POP_FUSION_MAX_JOBS"`
-	AckHold       string `envconfig:"QUEEN_ACK_FUSION_HOLD_MS"`
-	Min           string `envconfig:"QUEEN_ADMISSION_MIN"`
-	Init          string `envconfig:"QUEEN_ADMISSION_INIT"`
-	Tick          string `envconfig:"QUEEN_ADMISSION_TICK_MS"`
-	TrainGap      string `envconfig:"QUEEN_ADMISSION_TRAIN_GAP_US"`
-	NoSync        string `envconfig:"QUEEN_ADMISSION_NOSYNC_BUDGET"`
-	Trace         string `envconfig:"QUEEN_ADMISSION_TRACE"`
-}
-
-func (r *Retired) warn(ctx context.Context, log *slog.Logger) {
-	for _, v := range env.Values(r) {
-		if v.Value.String() != "" {
-			log.WarnContext(ctx, "a variable has no effect and can be removed", slog.String(logging.KeyVariable, v.Key))
-		}
-	}
 }

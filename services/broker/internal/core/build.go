@@ -178,7 +178,7 @@ func (c *Core) buildGate() {
 		Slots: entry.NewSlots(c.AdmitMaintenance), DigestKeys: entry.NewDigestKeys(cfg.Encryption), QueuesOf: c.queuesOf,
 		Memory: limits.NewMemory(limits.MemoryConfig{
 			MaxBodyBytes: cfg.Server.MaxBodyBytes, MaxInflightBytes: cfg.Server.MaxInflightBytes, MaxItemBytes: cfg.ItemBytes(),
-			MaxWaiting: cfg.Admission.MaxWaiting, MaxKVValueBytes: int64(cfg.KV.MaxValueBytes), MaxKVReadBytes: int64(cfg.KV.MaxReadBytes),
+			MaxWaiting: cfg.Admission.MaxWaiting, MaxKVValueBytes: int64(cfg.KV.MaxValueBytes),
 		}, c.Pops.Replies.Budget()),
 	}
 	if cfg.Security.Enabled || cfg.Security.Tenancy() || cfg.SQS.On() && cfg.SQS.KeysFile != "" {

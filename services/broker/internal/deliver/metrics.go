@@ -65,7 +65,6 @@ func newMetrics(meter metric.Meter, s *Service) *metrics {
 		}
 	}
 	// No pop is counted here. The counter stays declared because it was released.
-	meters.NewAtomic(meter, "queen.pop.rides", "Always 0: pops do not claim in the transaction of an ack.")
 	return m
 }
 

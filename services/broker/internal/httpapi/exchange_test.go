@@ -28,7 +28,7 @@ func setupResponses(t *testing.T, wait, stall time.Duration) (*bundle, *limits.B
 	t.Helper()
 	total := limits.NewBudget(responseBudget)
 	b := setup(t, func(p *parts) {
-		p.ResponseWait, p.MaxKVValueBytes, p.MaxKVReadBytes = wait, 1<<16, 4<<20
+		p.ResponseWait, p.MaxKVValueBytes = wait, 1<<16
 		p.http.StallTimeout, p.http.FastPath, p.Replies = stall, false, deliver.NewBufferPool(total)
 	})
 	page := bytes.Repeat([]byte("1"), largeResponse)

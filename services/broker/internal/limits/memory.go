@@ -29,8 +29,8 @@ type MemoryConfig struct {
 	InflightWait time.Duration
 	// ResponseWait is how long a request waits for the memory of its response (default 15 s).
 	ResponseWait time.Duration
-	// MaxKVValueBytes and MaxKVReadBytes are the limits on one value, and on the values in one response.
-	MaxKVValueBytes, MaxKVReadBytes int64
+	// MaxKVValueBytes is the limit on one value.
+	MaxKVValueBytes int64
 }
 
 const (

@@ -12,6 +12,9 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
+// KVReadBytes is the database's limit on the values of keys in one response.
+const KVReadBytes = 4 << 20
+
 // ErrResponses means that a request waited too long for the memory of its response. It has changed
 // nothing.
 var ErrResponses = errors.New("the broker's memory for responses is in use; try again")
@@ -129,9 +132,9 @@ func (r *ResponseMemory) ReserveForKeys(ctx context.Context, operations json.Raw
 	if has(`"keys"`) {
 		values += bytes.Count(operations, []byte(","))
 	}
-	size := min(int64(values)*r.limits.MaxKVValueBytes, r.limits.MaxKVReadBytes)
+	size := min(int64(values)*r.limits.MaxKVValueBytes, KVReadBytes)
 	if has(`"getPrefix"`) || has(`\u005`) || has(`\u006`) || has(`\u007`) { // escapes could spell either name
-		size = r.limits.MaxKVReadBytes
+		size = KVReadBytes
 	}
 	return r.Reserve(ctx, size)
 }

@@ -137,10 +137,7 @@ func (r *run) awaitSpools(ctx context.Context) error {
 }
 
 func describeSpool(s store.SpoolReport) string {
-	switch {
-	case s.ID == uuid.Nil:
-		return fmt.Sprintf("broker %q is of an older release, which does not report its spool", s.Broker)
-	case s.Messages > 0:
+	if s.Messages > 0 {
 		return fmt.Sprintf("spool %s of broker %q holds %s of these tenants", s.ID, s.Broker, count(int(s.Messages), "message"))
 	}
 	return fmt.Sprintf("spool %s of broker %q has not reported since %s", s.ID, s.Broker, s.ReportedAt.UTC().Format(time.RFC3339))

@@ -137,7 +137,7 @@ func TestShowMasksSecretsAndWarnNamesMistakes(t *testing.T) {
 		`DB_POOL_SIZE=4 QUEEN_STMT_TIMEOUT_MS=30000`, `ssl_trust=accept-any ssl_verified=false`,
 		`msg="config: jobs" RETENTION_INTERVAL=5000 RETENTION_BATCH_SIZE=1000 RETENTION_PARALLELISM=4 QUEEN_PARTITION_CLEANUP_ENABLED=true PARTITION_CLEANUP_DAYS=30 ` +
 			`METRICS_RETENTION_DAYS=90 QUEEN_TRACE_RETENTION_DAYS=0 STATS_INTERVAL_MS=10000 RETAINED_BYTES_INTERVAL_MS=600000 METRICS_FLUSH_MS=60000`,
-		`msg="config: logging" RUST_LOG=info QUEEN_LOG_JSON=false`,
+		`msg="config: logging" LOG_LEVEL=info QUEEN_LOG_JSON=false`,
 		`level=WARN msg="any certificate of PostgreSQL is accepted"`,
 		`level=WARN msg="this variable is ignored: retention runs one step at a time" variable=RETENTION_PARALLELISM`,
 		`level=WARN msg="environment variable is not read" variable=QUEEN_PARTITION_CLEANUP_ENABLE did_you_mean=QUEEN_PARTITION_CLEANUP_ENABLED`,

@@ -562,7 +562,7 @@ func TestMetrics(t *testing.T) {
 	idle := series(t, reader)
 	for _, name := range []string{
 		"queen.timers.due", "queen.timers.due_capped", "queen.timers.oldest_late", "queen.timers.claimed", "queen.timers.fired result=fired",
-		"queen.timers.fired result=stale", "queen.timers.fired result=duplicate", "queen.timers.fire_failures class=transient",
+		"queen.timers.fired result=stale", "queen.timers.fire_failures class=transient",
 		"queen.timers.fire_failures class=permanent", "queen.timers.fire_failures class=configuration", "queen.timers.fire_failures class=lost",
 		"queen.timers.dlq", "queen.timers.poisoned", "queen.timers.isolations", "queen.timers.fire_lag_tenants_dropped", "queen.sweeper.cycles", "queen.sweeper.probes",
 		"queen.sweeper.empty_claims", "queen.sweeper.sleeps band=idle", "queen.sweeper.sleeps band=work", "queen.sweeper.sleeps band=next",

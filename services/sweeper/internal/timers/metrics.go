@@ -31,8 +31,7 @@ type metrics struct {
 }
 
 func newMetrics(meter metric.Meter) *metrics {
-	fires := meters.NewCounter(meter, "queen.timers.fired", "", "Timers by the result of their fire: fired, stale, duplicate.")
-	fires.With("result", "duplicate").FromZero() // exported for compatibility; a fire never has this result
+	fires := meters.NewCounter(meter, "queen.timers.fired", "", "Timers by the result of their fire: fired, stale.")
 	m := &metrics{
 		passes:       meters.NewCounter(meter, "queen.sweeper.cycles", "", "Cycles of the sweeper.").FromZero(),
 		probes:       meters.NewCounter(meter, "queen.sweeper.probes", "", "Probes for timers that are due.").FromZero(),

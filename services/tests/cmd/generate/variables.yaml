@@ -131,7 +131,7 @@ docs/reference/variables.md:
     - title: Logs, metrics and traces
       readBy: [broker, maintainer, sweeper]
       variables:
-        RUST_LOG: "The log level, or else `LOG_LEVEL`: `trace`, `debug`, `info`, `warn`, `error` or `off`."
+        LOG_LEVEL: "The log level: `trace`, `debug`, `info`, `warn`, `error` or `off`."
         QUEEN_LOG_JSON: Log one JSON object per line.
         QUEEN_METRICS_MAX_QUEUES: Number of queues that get their own Prometheus series, the oldest first, at most 100000. The rest share `queue="other"`. A maintainer exports twice as many series for consumer groups. With 1000 queues a broker's scrape is about 1 MB.
         OTEL_TRACES_SAMPLER, OTEL_TRACES_SAMPLER_ARG: Which traces are recorded.
@@ -308,7 +308,7 @@ docs/internals/tuning.md:
         QUEEN_HOTLIST_RESEED_MS: How often a hot list is rebuilt from the database. For very large queues the interval grows up to tenfold, so that rebuilding takes a twentieth of the time.
         QUEEN_HOTLIST_IDLE_SWEEP_MS: How long an unused queue stays in the hot list. 0 keeps it forever.
         QUEEN_HOTLIST_WINDOW_BATCH: Number of pending messages that ends a partition's `windowBuffer` early.
-        QUEEN_POP_AUTOPILOT: "`off` makes pops ignore [`autopilot=true`](../reference/delivery.md#autopilot). `shadow` is accepted for existing configurations and means `off`."
+        QUEEN_POP_AUTOPILOT: "`off` makes pops ignore [`autopilot=true`](../reference/delivery.md#autopilot)."
         QUEEN_POP_AUTOPILOT_BATCH: Largest batch that autopilot chooses, from 1 to 10000.
         QUEEN_SEGMENT_CACHE_MB: Memory for decoded segments that have been delivered only in part.
         POP_WAIT_INITIAL_INTERVAL_MS: First polling interval of pops that wait on one partition, or on a namespace and task. Pops that wait on a whole queue poll every second.
@@ -373,15 +373,9 @@ docs/internals/tuning.md:
         QUEEN_SWEEPER_ISOLATE_ON_PERMANENT: Retry a failed transaction in parts, so that only the faulty timers use up an attempt.
         QUEEN_KV_EXPIRE_BATCH: Expired keys deleted per call.
     - title: Variables without effect
-      readBy: [broker, maintainer]
-      text: These are accepted and ignored, with a warning.
+      readBy: [maintainer]
+      text: This is accepted and ignored, with a warning.
       variables:
         RETENTION_PARALLELISM: Retention steps never overlap.
-        QUEEN_KV_MAX_READ_BYTES: The limit is fixed at 4 MiB per call. It gets no warning.
-        QUEEN_ADMISSION_MIN, QUEEN_ADMISSION_INIT, QUEEN_ADMISSION_TICK_MS, QUEEN_ADMISSION_TRAIN_GAP_US, QUEEN_ADMISSION_NOSYNC_BUDGET, QUEEN_ADMISSION_TRACE: The admission limit is fixed.
-        QUEEN_V2_FUSION_SHARDS, QUEEN_HOTLIST_SHARDS, QUEEN_POP_FUSION_MAX_JOBS, QUEEN_ACK_FUSION_HOLD_MS: "All queues share the [rounds](#rounds)."
       defaults:
         RETENTION_PARALLELISM: "none"
-        QUEEN_KV_MAX_READ_BYTES: "none"
-        QUEEN_ADMISSION_MIN, QUEEN_ADMISSION_INIT, QUEEN_ADMISSION_TICK_MS, QUEEN_ADMISSION_TRAIN_GAP_US, QUEEN_ADMISSION_NOSYNC_BUDGET, QUEEN_ADMISSION_TRACE: "none"
-        QUEEN_V2_FUSION_SHARDS, QUEEN_HOTLIST_SHARDS, QUEEN_POP_FUSION_MAX_JOBS, QUEEN_ACK_FUSION_HOLD_MS: "none"

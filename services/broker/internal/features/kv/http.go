@@ -277,7 +277,7 @@ func (a *Routes) kvList(c *httpapi.Exchange) error {
 	if err := c.Call.CheckNamespace(page.Namespace); err != nil {
 		return err
 	}
-	if err := c.Call.Response.Reserve(c.Ctx(), a.Gate.Memory.MaxKVReadBytes); err != nil {
+	if err := c.Call.Response.Reserve(c.Ctx(), limits.KVReadBytes); err != nil {
 		return err
 	}
 	return c.Result(a.Keys.List(c.Ctx(), c.Call.Tenant, store.KVPage(page)))
