@@ -10,7 +10,6 @@
 --   004_log_pop_holds            what searches need to leave held partitions out
 --   004_log_pop_hotlist          reads that maintain the broker's hot list
 --   004_log_pop_list             pops of partitions that the broker names
---   004_log_pop_list_released    their forms for brokers of generations 5 and 6
 --   004_log_pop_partition        the pop of one partition, and the response format
 --   004_log_pop_probes           cheap checks for waiting pops
 --   004_log_pop_wildcard         pops over a queue or over labels

@@ -123,22 +123,6 @@ END
 $$;
 COMMIT;
 
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, BOOLEAN);
-CREATE OR REPLACE FUNCTION queen.log_hotlist_recent_v1(
-    p_tenants UUID[],
-    p_queues  TEXT[],
-    p_groups  TEXT[],
-    p_seconds INTEGER,
-    p_limit   INTEGER
-)
-RETURNS TABLE (r_ring INTEGER, r_id UUID, r_name TEXT)
-LANGUAGE sql STABLE
-AS $$
-    SELECT x.r_ring, x.r_id, x.r_name FROM queen.log_hotlist_recent_v2(p_tenants, p_queues, p_groups, p_seconds, p_limit, 0) AS x
-$$;
-COMMIT;
-
 -- Returns everything that a lost hint could have reported (invariant lost-hints), in one row per group and queue.
 --   r_age              age of the group's registration on the queue; NULL without one
 --   r_moved_at         when its cursors were moved, if that was within p_seconds

@@ -71,8 +71,8 @@ const closed = `SELECT array_agg(proname::text ORDER BY proname) FROM pg_proc
 func ownersFunctions(more ...string) []string {
 	return append(more, "application_allow_v1", "application_bind_v1", "application_close_v1", "application_covers_v1", "application_erase_grants_v1", "application_functions_v1",
 		"application_grants_v1", "application_lock_v1", "application_origin_v1", "application_outdated_v1", "application_require_active_v1",
-		"application_require_plaintext_v1", "application_restrict_v1",
-		"application_tenant_v1", "application_tenant_v2", "grant_application", "revoke_application")
+		"application_require_plaintext_v1",
+		"application_tenant_v2", "grant_application", "revoke_application")
 }
 
 func TestTheTenantComesFromTheGrantOfTheSessionsRole(t *testing.T) {
@@ -178,7 +178,7 @@ func TestReapplyingAndRepairKeepGrantsAndOpenNothing(t *testing.T) {
 	}
 	check("the grant")
 	for _, damage := range []string{
-		`DROP FUNCTION queen.send, queen.ack, queen.grant_application, queen.application_tenant_v1`,
+		`DROP FUNCTION queen.send, queen.ack, queen.grant_application, queen.application_tenant_v2`,
 		`ALTER FUNCTION queen.send RESET search_path`,
 	} {
 		exec(t, db, damage)
@@ -217,7 +217,7 @@ func TestAnApplicationReachesNoTable(t *testing.T) {
 		scan[[]string](t, db, `SELECT array_agg(concat(proname, ' ', proconfig[1]) ORDER BY proname) FROM pg_proc WHERE prosecdef AND pronamespace`+ours))
 	for _, statement := range []string{
 		`SELECT queen.grant_application(current_user, '` + tenantB + `')`, `SELECT queen.revoke_application(current_user)`,
-		`SELECT queen.grant_runtime_v1(current_user)`, `SELECT queen.log_retention_plan_v1()`,
+		`SELECT queen.grant_runtime_v1(current_user)`, `SELECT queen.log_retention_plan_v2()`,
 		`CREATE TABLE queen.t ()`, `CREATE TABLE queen_streams.t ()`, `ALTER FUNCTION queen.send RESET search_path`,
 	} {
 		require.Equal(t, denied, code(tryExec(t.Context(), app, statement)), statement)

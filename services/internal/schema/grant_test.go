@@ -136,12 +136,12 @@ func TestALostPrivilegeComesBack(t *testing.T) {
 	_, err := schema.Grant(t.Context(), db, runtime.Config().User)
 	require.NoError(t, err)
 	exec(t, db, `REVOKE INSERT, DELETE ON queen.queues FROM `+role)
-	exec(t, db, `REVOKE EXECUTE ON FUNCTION queen.log_retention_plan_v1() FROM PUBLIC`)
+	exec(t, db, `REVOKE EXECUTE ON FUNCTION queen.log_retention_plan_v2() FROM PUBLIC`)
 	granted, err := schema.Grant(t.Context(), db, runtime.Config().User)
 	require.NoError(t, err)
 	require.Equal(t, []string{
 		`GRANT INSERT, DELETE ON TABLE queen.queues TO ` + runtime.Config().User,
-		`GRANT EXECUTE ON FUNCTION queen.log_retention_plan_v1() TO ` + runtime.Config().User,
+		`GRANT EXECUTE ON FUNCTION queen.log_retention_plan_v2() TO ` + runtime.Config().User,
 	}, granted)
 }
 

@@ -41,7 +41,7 @@ func withExampleOption(t *testing.T) fstest.MapFS {
 func TestAQueueOptionNeedsTwoLinesOfSQL(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
-	exec(t, db, `SELECT queen.configure_queue_v1('q', '{}')`)
+	exec(t, db, `SELECT queen.configure_queue_v3('q', '{}', '00000000-0000-0000-0000-000000000001', '{}')`)
 	files := withExampleOption(t)
 	_, err := schema.ApplyFS(t.Context(), db, files, schema.Options{})
 	require.NoError(t, err)
@@ -52,10 +52,10 @@ func TestAQueueOptionNeedsTwoLinesOfSQL(t *testing.T) {
 		{`{"_merge": true}`, "100"},
 		{`{"exampleSize": null}`, "7"},
 	} {
-		require.Equal(t, c.want, scan[string](t, db, `SELECT queen.configure_queue_v1('q', $1::TEXT::JSONB) #>> '{options,exampleSize}'`, c.options))
+		require.Equal(t, c.want, scan[string](t, db, `SELECT queen.configure_queue_v3('q', $1::TEXT::JSONB, '00000000-0000-0000-0000-000000000001', '{}') #>> '{options,exampleSize}'`, c.options))
 		require.Equal(t, c.want, scan[string](t, db, `SELECT r_options ->> 'exampleSize' FROM queen.queues, queen.queue_settings_v2(name, tenant_id)`))
 	}
-	require.Equal(t, "exampleSize", scan[string](t, db, `SELECT queen.configure_queue_v1('q', '{"exampleSize": true}') ->> 'invalid'`))
+	require.Equal(t, "exampleSize", scan[string](t, db, `SELECT queen.configure_queue_v3('q', '{"exampleSize": true}', '00000000-0000-0000-0000-000000000001', '{}') ->> 'invalid'`))
 
 	exec(t, db, `ALTER TABLE queen.queues ALTER example_size DROP DEFAULT`)
 	result, err := schema.ApplyFS(t.Context(), db, files, schema.Options{})
@@ -92,8 +92,6 @@ func TestReplacingOptionsResetsOnlyThoseThatTheCallerKnows(t *testing.T) {
 		replace func(queue string) []byte
 		want    result
 	}{
-		"generation 5":          {through(`configure_queue_v1($1, '{}', $2)`), result{options{50, 300, 4}}},
-		"generations 6 and 7":   {through(`configure_queue_v2($1, '{}', $2)`), result{options{50, 300, 300000}}},
 		"this build":            {thisBuild, result{options{50, 300, 300000}}},
 		"knows only the option": {through(`configure_queue_v3($1, '{}', $2, '{exampleSize}')`), result{options{7, 9, 4}}},
 		"knows a later option":  {through(`configure_queue_v3($1, '{}', $2, '{exampleSize,leaseTime,later}')`), result{options{7, 300, 4}}},

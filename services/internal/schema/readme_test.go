@@ -116,7 +116,7 @@ func goTexts(t *testing.T) (texts []string) {
 			text, err := os.ReadFile(path)
 			require.NoError(t, err)
 			runsSQL := sqlPackages.MatchString(path) || filepath.Base(path) == "store.go" || strings.Contains(string(text), `/sqlcall"`)
-			if runsSQL && !strings.HasSuffix(path, "_test.go") && !strings.Contains(path, "deprecated") {
+			if runsSQL && !strings.HasSuffix(path, "_test.go") {
 				texts = append(texts, comment.ReplaceAllString(string(text), ""))
 			}
 		}
@@ -155,8 +155,7 @@ func TestEveryFunctionHasACaller(t *testing.T) {
 		}
 	}
 	for name, file := range createdIn(t, "function") {
-		forOlderServices := strings.HasPrefix(file, "099_") || file == "004_log_pop_list_released.sql"
-		if !used["queen."+name] && !forOlderServices {
+		if !used["queen."+name] && file != "099_previous.sql" {
 			t.Errorf("%s in %s has no caller: see \"Removing a function\" in sql/README.md", name, file)
 		}
 	}

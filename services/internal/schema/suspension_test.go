@@ -22,7 +22,6 @@ var writersDuringSuspension = map[string]string{
 	"queen.log_schedules_fire_v1":    "the same transaction has checked when it locked the schedules",
 	"queen.log_schedule_seal_v1":     "the same transaction has checked when it locked the schedule",
 	"queen.deleted_queues_remove_v1": "the queue was deleted before the suspension",
-	"queen.log_claim_lease_v1":       "only a released claim calls it, which has checked",
 	"queen.copy_rows_v1":             "it only describes repairs",
 	"queen.copy_reopen_sqs_v1":       "it restores rows that the tenant had",
 }

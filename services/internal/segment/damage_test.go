@@ -51,9 +51,7 @@ func TestDamagedBlobsAreErrors(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			_, err := r.Count(blob)
-			require.ErrorIs(t, err, segment.ErrCorrupt)
-			_, err = r.Frame(blob, 1)
+			_, err := r.Frame(blob, 1)
 			require.ErrorIs(t, err, segment.ErrCorrupt)
 		})
 	}
@@ -81,14 +79,14 @@ func TestTruncatedOrFlippedBlobsFailCleanly(t *testing.T) {
 	blob, _, err := newPacker(t).Pack(sample(5))
 	require.NoError(t, err)
 	for cut := range blob {
-		_, err := r.Count(blob[:cut])
+		_, err := r.Frame(blob[:cut], 0)
 		require.ErrorIs(t, err, segment.ErrCorrupt, "cut at %d", cut)
 	}
 	for i := range blob {
 		for _, bits := range []byte{0x01, 0x80, 0xff} {
 			damaged := bytes.Clone(blob)
 			damaged[i] ^= bits
-			if _, err := r.Count(damaged); err != nil && !isOurs(err) {
+			if _, err := r.Frame(damaged, 0); err != nil && !isOurs(err) {
 				t.Fatalf("byte %d ^ %#x: %v", i, bits, err)
 			}
 		}
@@ -104,11 +102,11 @@ func TestDeclaredSizeIsNotAllocatedInAdvance(t *testing.T) {
 	r := newReader(t, 0)
 	// The header declares 255 MiB and is followed by one empty block.
 	blob := []byte{0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0xf0, 0x0f, 1, 0, 0}
-	_, err := r.Count(blob)
+	_, err := r.Frame(blob, 0)
 	require.ErrorIs(t, err, segment.ErrCorrupt)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	_, err = r.Count(blob)
+	_, err = r.Frame(blob, 0)
 	runtime.ReadMemStats(&after)
 	require.ErrorIs(t, err, segment.ErrCorrupt)
 	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(8<<20))
@@ -135,11 +133,11 @@ func TestBlobWithoutDeclaredSizeIsAccepted(t *testing.T) {
 	_, known, err := segment.DecodedSize(b.Bytes())
 	require.NoError(t, err)
 	require.False(t, known)
-	n, err := newReader(t, 0).Count(b.Bytes())
+	n, err := count(newReader(t, 0), b.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, 20, n)
 
-	_, err = newReader(t, 64<<10).Count(b.Bytes())
+	_, err = newReader(t, 64<<10).Frame(b.Bytes(), 0)
 	require.NoError(t, err, "%d bytes fit", len(raw))
 	var huge bytes.Buffer
 	w.Reset(&huge)
@@ -149,7 +147,7 @@ func TestBlobWithoutDeclaredSizeIsAccepted(t *testing.T) {
 		require.NoError(t, w.Flush())
 	}
 	require.NoError(t, w.Close())
-	_, err = newReader(t, 1<<20).Count(huge.Bytes())
+	_, err = newReader(t, 1<<20).Frame(huge.Bytes(), 0)
 	require.ErrorIs(t, err, segment.ErrTooLarge)
 }
 

@@ -2,6 +2,7 @@ package segment_test
 
 import (
 	"fmt"
+	"math"
 	"testing"
 
 	"github.com/google/uuid"
@@ -67,7 +68,7 @@ func TestSpanReturnsEncodedSize(t *testing.T) {
 	require.NoError(t, err)
 	whole, err := reader.Decode(blob, 0, 1<<20)
 	require.NoError(t, err)
-	require.EqualValues(t, size, whole.Span(0, n), "all frames add up to the segment")
+	require.EqualValues(t, size, span(t, whole, 0, n), "all frames add up to the segment")
 	for from := range n {
 		d, err := reader.Decode(blob, from, 1<<20)
 		require.NoError(t, err)
@@ -75,10 +76,10 @@ func TestSpanReturnsEncodedSize(t *testing.T) {
 			sum := 0
 			for take := 0; start+take <= n; take++ {
 				require.True(t, d.Holds(start, take))
-				require.Equal(t, sum, d.Span(start, take), "%d from %d on", take, start)
+				require.Equal(t, sum, span(t, d, start, take), "%d from %d on", take, start)
 				if start+take < n {
-					one := d.Span(start+take, 1)
-					require.Equal(t, whole.Span(0, 1)+10*(start+take), one, "payloads grow by ten bytes")
+					one := span(t, d, start+take, 1)
+					require.Equal(t, span(t, whole, 0, 1)+10*(start+take), one, "payloads grow by ten bytes")
 					sum += one
 				}
 			}
@@ -89,13 +90,32 @@ func TestSpanReturnsEncodedSize(t *testing.T) {
 	}
 
 	// Frames beyond the limit are neither held nor counted.
-	d, err := reader.Decode(blob, 1, whole.Span(1, 3))
+	d, err := reader.Decode(blob, 1, span(t, whole, 1, 3))
 	require.NoError(t, err)
 	require.True(t, d.Holds(1, 3))
 	require.False(t, d.Holds(1, 4))
-	require.Equal(t, whole.Span(1, 3), d.Span(1, 3))
-	require.Equal(t, whole.Span(3, 1), d.Span(3, 1), "the last frame ends at the end of the buffer")
-	d, err = reader.Decode(blob, 1, whole.Span(1, 3)-1)
+	require.Equal(t, span(t, whole, 1, 3), span(t, d, 1, 3))
+	require.Equal(t, span(t, whole, 3, 1), span(t, d, 3, 1), "the last frame ends at the end of the buffer")
+	d, err = reader.Decode(blob, 1, span(t, whole, 1, 3)-1)
 	require.NoError(t, err)
 	require.False(t, d.Holds(1, 3))
+}
+
+// count returns the number of frames before the first damaged one.
+func count(r *segment.Reader, blob []byte) (n int, err error) {
+	d, err := r.Decode(blob, 0, math.MaxInt32)
+	for err == nil && d.Holds(n, 1) {
+		n++
+	}
+	return n, err
+}
+
+// span returns the encoded size of take frames.
+func span(t *testing.T, d *segment.Decoded, start, take int) (size int) {
+	t.Helper()
+	require.NoError(t, d.Unpack(start, take, func(_ int, f segment.Frame) error {
+		size += f.Size()
+		return nil
+	}))
+	return size
 }

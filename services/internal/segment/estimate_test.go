@@ -68,7 +68,7 @@ func TestOnlyCompressiblePayloadsAreCompressed(t *testing.T) {
 		var h zstd.Header
 		require.NoError(t, h.Decode(blob))
 		require.Equal(t, tc.stored, !h.FirstBlock.Compressed, name)
-		n, err := newReader(t, 0).Count(blob)
+		n, err := count(newReader(t, 0), blob)
 		require.NoError(t, err)
 		require.Equal(t, tc.n, n, name)
 

@@ -20,7 +20,7 @@ func FuzzUnpack(f *testing.F) {
 	f.Add([]byte{0x50, 0x2a, 0x4d, 0x18, 0, 0, 0, 0})
 	r := newReader(f, 1<<20)
 	f.Fuzz(func(t *testing.T, blob []byte) {
-		n, err := r.Count(blob)
+		n, err := count(r, blob)
 		if err != nil {
 			return
 		}
@@ -39,7 +39,7 @@ func FuzzFrames(f *testing.F) {
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		blob := e.EncodeAll(raw, nil)
-		n, err := r.Count(blob)
+		n, err := count(r, blob)
 		if err != nil {
 			require.ErrorIs(t, err, segment.ErrCorrupt)
 			return

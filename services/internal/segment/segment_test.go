@@ -135,7 +135,7 @@ func TestUnpackReturnsRangesInOrder(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, hashes, 1600)
 	r := newReader(t, 0)
-	n, err := r.Count(blob)
+	n, err := count(r, blob)
 	require.NoError(t, err)
 	require.Equal(t, 100, n)
 

@@ -150,8 +150,8 @@ func TestCallsForTheCursorOfAnOpenApplicationAckStopWaiting(t *testing.T) {
 	ctx := store.WithCursorWait(t.Context(), 10*time.Millisecond)
 	row := store.AckRow{PartitionID: b.busy, Group: group, Worker: "w-g", End: 1}
 	require.ErrorIs(t, failure(b.store.AckWhole(ctx, []store.AckRow{row}, true)), store.ErrLocked)
-	require.ErrorIs(t, failure(b.store.AckByHash(ctx, b.busy, group, "w-g", hashes(0), nil)), store.ErrLocked)
-	require.ErrorIs(t, failure(b.store.AckByHash(ctx, b.busy, group, "w-g", hashes(0), statuses(failed))), store.ErrLocked)
+	require.ErrorIs(t, failure(b.ackByHash(ctx, b.busy, group, "w-g", hashes(0), nil)), store.ErrLocked)
+	require.ErrorIs(t, failure(b.ackByHash(ctx, b.busy, group, "w-g", hashes(0), statuses(failed))), store.ErrLocked)
 
 	release := b.hold(`SELECT FROM queen.log_partitions FOR NO KEY UPDATE`)
 	for name, write := range writers {

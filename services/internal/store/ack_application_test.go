@@ -104,10 +104,10 @@ func TestApplicationAckFollowsItsTransaction(t *testing.T) {
 		require.NoError(t, tx.Commit(ctx))
 		require.Equal(t, held(3, 13, 0), b.state(pid, name))
 
-		renewed, _, err := b.store.RenewLanes(ctx, "w", 120, []store.CursorKey{{PartitionID: pid, Group: name}})
+		renewed, _, err := b.renewCursors(ctx, "w", 120, []store.CursorKey{{PartitionID: pid, Group: name}})
 		require.NoError(t, err)
 		require.Equal(t, 1, renewed)
-		out, err := b.store.AckByHash(ctx, pid, name, "w", hashes(1, 2, 3, 4), nil)
+		out, err := b.ackByHash(ctx, pid, name, "w", hashes(1, 2, 3, 4), nil)
 		require.NoError(t, err)
 		require.Equal(t, []int{0, 1, 2}, out.Noop)
 		require.Equal(t, finished(4, 14), b.state(pid, name))

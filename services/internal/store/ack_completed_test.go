@@ -30,7 +30,7 @@ func (b *bench) resultOf(call string, args ...any) map[string]any {
 	return resp
 }
 
-// sameAck checks that log_ack_by_hash_v1 and log_ack_completed_v1 have the same result and effect.
+// sameAck checks that log_ack_by_hash_v1 and log_ack_completed_v2 have the same result and effect.
 // ready prepares the cursor of a group.
 func (b *bench) sameAck(pid uuid.UUID, worker string, ids []uint64, ready func(group string)) (resp map[string]any) {
 	b.t.Helper()
@@ -43,7 +43,7 @@ func (b *bench) sameAck(pid uuid.UUID, worker string, ids []uint64, ready func(g
 		split = append(split, hash(id))
 	}
 	want := b.resultOf(`SELECT queen.log_ack_by_hash_v1($1, $2, $3, $4, NULL)`, pid, groups[0], worker, split)
-	got := b.resultOf(`SELECT queen.log_ack_completed_v1($1, $2, $3, $4)`, pid, groups[1], worker, slices.Concat(split...))
+	got := b.resultOf(`SELECT queen.log_ack_completed_v2($1, $2, $3, $4, NULL, NULL, NULL)`, pid, groups[1], worker, slices.Concat(split...))
 	require.Equal(b.t, want, got, "%v", ids)
 	require.Equal(b.t, b.state(pid, groups[0]), b.state(pid, groups[1]), "%v", ids)
 	return got
@@ -89,7 +89,7 @@ func TestAckOfCompletedMessagesAgreesWithAckByHash(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if name == "no cursor" {
-				got := b.in(t).resultOf(`SELECT queen.log_ack_completed_v1($1, 'nobody', 'w', $2)`, pid, hash(1))
+				got := b.in(t).resultOf(`SELECT queen.log_ack_completed_v2($1, 'nobody', 'w', $2, NULL, NULL, NULL)`, pid, hash(1))
 				require.Equal(t, map[string]any{"ok": false, "error": "consumer not found"}, got)
 				return
 			}
@@ -97,7 +97,7 @@ func TestAckOfCompletedMessagesAgreesWithAckByHash(t *testing.T) {
 		})
 	}
 	b.leased(pid, group, "w", 0, 4)
-	got, err := b.store.AckByHash(t.Context(), pid, group, "w", hashes(1, 2, 3, 4), nil)
+	got, err := b.ackByHash(t.Context(), pid, group, "w", hashes(1, 2, 3, 4), nil)
 	require.NoError(t, err)
 	require.Equal(t, store.AckOutcome{OK: true, Acked: 4, Offset: 4, Released: true}, got)
 	require.Equal(t, finished(4, 14), b.state(pid, group))
@@ -119,7 +119,7 @@ func TestAWholeBatchMayRepeatAnID(t *testing.T) {
 	b.exec(`INSERT INTO queen.queues (name, dedup_window_seconds) VALUES ('q', 0)`)
 	pid := b.queued(segment("q", "p", 1, 2, 2)).PartitionID
 	b.leased(pid, group, "w", -1, 2)
-	got, err := b.store.AckByHash(t.Context(), pid, group, "w", hashes(1, 2, 2), nil)
+	got, err := b.ackByHash(t.Context(), pid, group, "w", hashes(1, 2, 2), nil)
 	require.NoError(t, err)
 	require.Equal(t, store.AckOutcome{OK: true, Acked: 3, Offset: 2, Released: true}, got)
 }
@@ -196,7 +196,7 @@ func TestAckOfACursorThatMovesMeanwhile(t *testing.T) {
 			<-held
 			resp := make(chan store.AckOutcome)
 			go func() {
-				got, err := b.store.AckByHash(context.Background(), pid, group, "w", hashes(1, 2, 3, 4), nil)
+				got, err := b.ackByHash(context.Background(), pid, group, "w", hashes(1, 2, 3, 4), nil)
 				if err != nil {
 					t.Error(err)
 				}
@@ -221,7 +221,7 @@ func TestAckOfCompletedMessagesReadsTheBatchAlone(t *testing.T) {
 		return func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, `UPDATE queen.log_consumers SET batch_end = $1`, upto)
 			if err == nil {
-				_, err = conn.Exec(ctx, `SELECT queen.log_ack_completed_v1($1, $2, '', $3)`, pid, group, slices.Concat(split(ids)...))
+				_, err = conn.Exec(ctx, `SELECT queen.log_ack_completed_v2($1, $2, '', $3, NULL, NULL, NULL)`, pid, group, slices.Concat(split(ids)...))
 			}
 			return err
 		}

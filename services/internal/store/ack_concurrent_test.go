@@ -70,11 +70,11 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 				mu.Unlock()
 				switch w % 3 { // 40P01 can come from any of these
 				case 0:
-					_, err = b.store.AckMulti(t.Context(), []store.AckRow{
+					_, err = b.ackMulti(t.Context(), []store.AckRow{
 						{PartitionID: pids[r%partitions], Group: "g1"}, {PartitionID: pids[(r+1)%partitions], Group: "g0"}, {PartitionID: pids[(r+3)%partitions], Group: "g2"},
 					})
 				case 1:
-					_, err = b.store.AckByHash(t.Context(), pids[r%partitions], "g0", "", hashes(1), nil)
+					_, err = b.ackByHash(t.Context(), pids[r%partitions], "g0", "", hashes(1), nil)
 				default:
 					_, err = b.store.PushMulti(t.Context(), []store.PushSegment{fresh("q2", "p4", 1), fresh("q", "p0", 1), fresh("q2", "p3", 1)})
 				}
@@ -144,7 +144,7 @@ func TestAcksRacePops(t *testing.T) {
 				if first != expected {
 					return fmt.Errorf("delivered %d, want %d", first, expected)
 				}
-				if out, err := b.store.AckByHash(t.Context(), pid, store.QueueModeGroup, "intruder", hashes(uint64(last)), nil); err != nil || out.OK {
+				if out, err := b.ackByHash(t.Context(), pid, store.QueueModeGroup, "intruder", hashes(uint64(last)), nil); err != nil || out.OK {
 					return fmt.Errorf("an intruder's ack: %v %w", out, err)
 				}
 				upto := first + rand.Int64N(last-first+2) - 1 // one below first: nothing
@@ -155,7 +155,7 @@ func TestAcksRacePops(t *testing.T) {
 				if upto >= first {
 					ids, states = append(ids, uint64(upto)), append(states, ok)
 				}
-				out, err := b.store.AckByHash(t.Context(), pid, store.QueueModeGroup, worker, hashes(ids...), states)
+				out, err := b.ackByHash(t.Context(), pid, store.QueueModeGroup, worker, hashes(ids...), states)
 				if err != nil {
 					return err
 				}

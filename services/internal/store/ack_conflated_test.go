@@ -27,7 +27,7 @@ func TestEveryFormOfAckCompletesAConflatedLease(t *testing.T) {
 	}
 	forms := map[string]func(pid uuid.UUID, end int64) (store.AckOutcome, error){
 		"by hash": func(pid uuid.UUID, end int64) (store.AckOutcome, error) {
-			return b.store.AckByHash(t.Context(), pid, group, "w", hashes(uint64(end)), nil)
+			return b.ackByHash(t.Context(), pid, group, "w", hashes(uint64(end)), nil)
 		},
 		"with an offset and no lease id": func(pid uuid.UUID, end int64) (store.AckOutcome, error) {
 			out, err := b.store.AckItems(t.Context(), store.AckItems{
@@ -36,7 +36,7 @@ func TestEveryFormOfAckCompletesAConflatedLease(t *testing.T) {
 			return out.AckOutcome, err
 		},
 		"positional": func(pid uuid.UUID, end int64) (store.AckOutcome, error) {
-			return b.store.AckAt(t.Context(), pid, group, "w", end, true, 1)
+			return b.ackAt(t.Context(), pid, group, "w", end, true, 1)
 		},
 		"fused": func(pid uuid.UUID, end int64) (store.AckOutcome, error) {
 			out, err := b.store.AckWhole(t.Context(), []store.AckRow{

@@ -195,7 +195,7 @@ func TestNoAckPassesAHaltedOrGivenUpMessage(t *testing.T) {
 				require.Contains(t, b.ackID(pid, "", id, status).Error, why)
 			}
 			require.Contains(t, b.ackID(pid, "w", id, ok).Detail, why)
-			require.Contains(t, b.resultOf(`SELECT queen.log_ack_completed_v1($1, $2, '', $3)`, pid, group, hash(id))["error"], why)
+			require.Contains(t, b.resultOf(`SELECT queen.log_ack_completed_v2($1, $2, '', $3, NULL, NULL, NULL)`, pid, group, hash(id))["error"], why)
 			require.Contains(t, b.resultOf(`SELECT queen.log_dlq_head_v1($1, $2, '', $3, NULL, 't', '1', 'e')`, pid, group, id)["error"], why)
 		}
 		for _, a := range []store.TxAck{{}, {Worker: "w"}, {Workers: []string{"w"}}} {
@@ -203,9 +203,9 @@ func TestNoAckPassesAHaltedOrGivenUpMessage(t *testing.T) {
 			_, err := b.store.Transaction(t.Context(), store.Transaction{Tenant: store.DefaultTenant(), Acks: []store.TxAck{a}})
 			require.ErrorContains(t, err, why)
 		}
-		at, err := b.store.AckAt(t.Context(), pid, group, "", 4, true, 4)
+		at, err := b.ackAt(t.Context(), pid, group, "", 4, true, 4)
 		require.NoError(t, err)
-		multi, err := b.store.AckMulti(t.Context(), []store.AckRow{{PartitionID: pid, Group: group, End: 4, Count: 4}})
+		multi, err := b.ackMulti(t.Context(), []store.AckRow{{PartitionID: pid, Group: group, End: 4, Count: 4}})
 		require.NoError(t, err)
 		require.False(t, at.OK || multi[0].OK)
 

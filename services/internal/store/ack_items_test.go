@@ -70,11 +70,11 @@ func TestGeneration5ProceduresCountRepeatedIDs(t *testing.T) {
 	require.Equal(t, []any{"00000000000000000000000000000009"}, got["noopHashes"])
 	require.Equal(t, []any{"0000000000000000000000000000004d"}, got["unresolvedHashes"])
 
-	b.one([]any{&raw}, `SELECT queen.log_ack_completed_v1($1, $2, 'w', $3)`, pid, group, hash(5))
+	b.one([]any{&raw}, `SELECT queen.log_ack_completed_v2($1, $2, 'w', $3, NULL, NULL, NULL)`, pid, group, hash(5))
 	require.Equal(t, finished(3, 13), b.state(pid, group))
 
 	b.exec(`UPDATE queen.log_consumers SET delivered_end = 4`)
-	out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(5, 5), nil)
+	out, err := b.ackByHash(t.Context(), pid, group, "", hashes(5, 5), nil)
 	require.NoError(t, err)
 	require.Equal(t, store.AckOutcome{OK: true, Acked: 1, Offset: 4}, out, "without a batch")
 }
@@ -89,7 +89,7 @@ func TestAnAckThatWaitedForTheCursorTakesTheNextRepeat(t *testing.T) {
 	var ack errgroup.Group
 	b.whileRunning(`UPDATE queen.log_consumers SET committed = 0`, func() {
 		ack.Go(func() (err error) {
-			out, err = b.store.AckByHash(t.Context(), pid, group, "w", hashes(5, 5), statuses(ok, retry))
+			out, err = b.ackByHash(t.Context(), pid, group, "w", hashes(5, 5), statuses(ok, retry))
 			return err
 		})
 	})

@@ -22,7 +22,7 @@ func TestOnlyTheLeaseThatCompletedMessagesCountsAsCompleted(t *testing.T) {
 	}
 	ack := func(worker string, status store.AckStatus, ids ...uint64) {
 		for _, id := range ids {
-			out, err := b.store.AckByHash(t.Context(), pid, "g", worker, hashes(id), statuses(status))
+			out, err := b.ackByHash(t.Context(), pid, "g", worker, hashes(id), statuses(status))
 			require.NoError(t, err)
 			require.True(t, out.OK, out.Error)
 		}

@@ -37,11 +37,11 @@ func TestPositionalAck(t *testing.T) {
 			pid := b.partitionOf(name)
 			b.leased(pid, "by id", "w", 0, 4)
 			b.leased(pid, "by name", "w", 0, 4)
-			got, err := b.store.AckAt(t.Context(), pid, "by id", "w", c.upto, c.ok, c.count)
+			got, err := b.ackAt(t.Context(), pid, "by id", "w", c.upto, c.ok, c.count)
 			require.NoError(t, err)
 			require.Equal(t, c.want, got)
 			require.Equal(t, c.row, b.state(pid, "by id"))
-			got, err = b.store.Ack(t.Context(), store.DefaultTenant(), name, "p", "by name", "w", c.upto, c.ok, c.count)
+			got, err = b.ackByName(t.Context(), store.DefaultTenant(), name, "p", "by name", "w", c.upto, c.ok, c.count)
 			require.NoError(t, err)
 			require.Equal(t, c.want, got)
 			require.Equal(t, c.row, b.state(pid, "by name"))
@@ -59,11 +59,11 @@ func TestPositionalAckRejects(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, store.AckOutcome{Error: want}, out)
 	}
-	out, err := b.store.AckAt(t.Context(), pid, group, "", 4, true, 1)
+	out, err := b.ackAt(t.Context(), pid, group, "", 4, true, 1)
 	rejected("no leased batch", out, err)
-	out, err = b.store.Ack(t.Context(), store.DefaultTenant(), "q", "nope", group, "", 4, true, 1)
+	out, err = b.ackByName(t.Context(), store.DefaultTenant(), "q", "nope", group, "", 4, true, 1)
 	rejected("partition not found", out, err)
-	out, err = b.store.Ack(t.Context(), uuid.New(), "q", "p", group, "", 4, true, 1)
+	out, err = b.ackByName(t.Context(), uuid.New(), "q", "p", group, "", 4, true, 1)
 	rejected("partition not found", out, err)
 	require.Equal(t, ackState{}, b.state(pid, group))
 }
@@ -75,9 +75,9 @@ func TestAcksKeepTheTimeOfTheLease(t *testing.T) {
 	pid := b.partition()
 	b.leased(pid, "a", "w", 0, 4)
 	b.leased(pid, "b", "w", 0, 4)
-	_, err := b.store.AckByHash(t.Context(), pid, "a", "w", hashes(4), statuses(ok))
+	_, err := b.ackByHash(t.Context(), pid, "a", "w", hashes(4), statuses(ok))
 	require.NoError(t, err)
-	_, err = b.store.AckAt(t.Context(), pid, "b", "w", 4, true, 4)
+	_, err = b.ackAt(t.Context(), pid, "b", "w", 4, true, 4)
 	require.NoError(t, err)
 	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.log_consumers WHERE lease_acquired_at IS NOT NULL AND lease_expires_at IS NULL`))
 }
@@ -89,7 +89,7 @@ func TestAckMultiReturnsResultsInInputOrder(t *testing.T) {
 	b.leased(p, "b", "w1", 0, 4)
 	b.leased(p, "a", "w2", 0, 4)
 	b.leased(r, "a", "w3", -1, 1)
-	got, err := b.store.AckMulti(t.Context(), []store.AckRow{
+	got, err := b.ackMulti(t.Context(), []store.AckRow{
 		{PartitionID: p, Group: "b", Worker: "w1", End: 4, Count: 4},
 		{PartitionID: r, Group: "a", Worker: "stranger", End: 1, Count: 2},
 		{PartitionID: p, Group: "b", Worker: "w1", End: 4, Count: 4}, // finds the lease gone
@@ -110,7 +110,7 @@ func TestAckMultiReturnsResultsInInputOrder(t *testing.T) {
 	require.Equal(t, free(2, 12, 0), b.state(p, "a"))
 	require.Equal(t, finished(1, 12), b.state(r, "a"))
 
-	got, err = b.store.AckMulti(t.Context(), nil)
+	got, err = b.ackMulti(t.Context(), nil)
 	require.NoError(t, err)
 	require.Empty(t, got)
 }
@@ -141,7 +141,7 @@ func TestRenewLease(t *testing.T) {
 		return seconds
 	}
 
-	n, at, err := b.store.RenewLease(t.Context(), "w", 300)
+	n, at, err := b.renewLease(t.Context(), "w", 300)
 	require.NoError(t, err)
 	require.Equal(t, 2, n)
 	require.Regexp(t, `^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z$`, at)
@@ -152,21 +152,21 @@ func TestRenewLease(t *testing.T) {
 	require.Negative(t, left("gone"), "nothing is revived")
 	require.LessOrEqual(t, left("other"), 60.0)
 
-	n, at2, err := b.store.RenewLease(t.Context(), "w", -5)
+	n, at2, err := b.renewLease(t.Context(), "w", -5)
 	require.NoError(t, err)
 	require.Equal(t, 2, n)
 	require.Equal(t, at, at2, "never shortened")
 
 	b.exec(`DELETE FROM queen.log_consumers WHERE consumer_group = 'near'`)
-	_, at, err = b.store.RenewLease(t.Context(), "w", 1)
+	_, at, err = b.renewLease(t.Context(), "w", 1)
 	require.NoError(t, err)
 	require.Equal(t, "2100-01-02T03:04:05.678901Z", at)
-	n, _, err = b.store.RenewLease(t.Context(), "x", math.MaxInt)
+	n, _, err = b.renewLease(t.Context(), "x", math.MaxInt32)
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
 
 	for _, worker := range []string{"unknown", ""} {
-		n, at, err = b.store.RenewLease(t.Context(), worker, 60)
+		n, at, err = b.renewLease(t.Context(), worker, 60)
 		require.NoError(t, err)
 		require.Zero(t, n)
 		require.Empty(t, at)

@@ -59,7 +59,7 @@ func TestAckWholeRejectsAPartlyCommittedBatch(t *testing.T) {
 	rejected := []store.AckOutcome{{Error: "batch partly committed"}}
 	for _, g := range []string{"one", "two", "three"} {
 		b.leased(pid, g, "w", 0, 4)
-		_, err := b.store.AckByHash(t.Context(), pid, g, "w", hashes(2), statuses(ok))
+		_, err := b.ackByHash(t.Context(), pid, g, "w", hashes(2), statuses(ok))
 		require.NoError(t, err)
 	}
 	got, err := b.store.AckWhole(t.Context(), []store.AckRow{wholeRow(pid, "one", "w", 4, 4)}, true)
@@ -70,9 +70,9 @@ func TestAckWholeRejectsAPartlyCommittedBatch(t *testing.T) {
 	require.Equal(t, append(rejected, rejected...), got)
 	require.EqualValues(t, 2, b.state(pid, "one").Committed)
 
-	got, err = b.store.AckMulti(t.Context(), []store.AckRow{wholeRow(pid, "two", "w", 4, 2)})
+	got, err = b.ackMulti(t.Context(), []store.AckRow{wholeRow(pid, "two", "w", 4, 2)})
 	require.NoError(t, err)
-	require.Equal(t, []store.AckOutcome{{OK: true, Acked: 2, Released: true}}, got, "AckMulti accepts it")
+	require.Equal(t, []store.AckOutcome{{OK: true, Acked: 2, Released: true}}, got, "log_ack_multi_v1 accepts it")
 	require.Equal(t, finished(4, 14), b.state(pid, "two"))
 
 	b.leased(pid, "four", "w", 0, 4)
@@ -186,18 +186,18 @@ func TestLeasesAreFoundAndRenewedByTheirCursors(t *testing.T) {
 
 	all := append(at, store.CursorKey{PartitionID: r, Group: "gone"}, store.CursorKey{PartitionID: r, Group: "b"},
 		store.CursorKey{PartitionID: r, Group: "free"}, store.CursorKey{PartitionID: uuid.New(), Group: "a"})
-	n, expires, err := b.store.RenewLanes(t.Context(), "w", 300, all)
+	n, expires, err := b.renewCursors(t.Context(), "w", 300, all)
 	require.NoError(t, err)
 	require.Equal(t, 2, n)
 	when, err := time.Parse(time.RFC3339Nano, expires)
 	require.NoError(t, err)
 	require.WithinDuration(t, time.Now().Add(300*time.Second), when, time.Minute)
-	n, again, err := b.store.RenewLanes(t.Context(), "w", 1, at[:1])
+	n, again, err := b.renewCursors(t.Context(), "w", 1, at[:1])
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
 	require.Equal(t, expires, again, "never shortened")
 	for _, worker := range []string{"y", ""} {
-		n, expires, err = b.store.RenewLanes(t.Context(), worker, 300, all)
+		n, expires, err = b.renewCursors(t.Context(), worker, 300, all)
 		require.NoError(t, err)
 		require.Zero(t, n)
 		require.Empty(t, expires)
@@ -296,7 +296,7 @@ func TestACursorThatMovesDuringTheSearch(t *testing.T) {
 				}
 				var committed, end *int64
 				var offs []*int64
-				err := conn.QueryRow(ctx, `SELECT o_committed, o_batch_end, o_offs FROM queen.log_ack_seek_v1($1, $2, '', $3)`,
+				err := conn.QueryRow(ctx, `SELECT o_committed, o_batch_end, o_offs FROM queen.log_ack_seek_v2($1, $2, '', $3, NULL, NULL, NULL)`,
 					pid, group, ids).Scan(&committed, &end, &offs)
 				if err != nil {
 					return err
@@ -304,7 +304,7 @@ func TestACursorThatMovesDuringTheSearch(t *testing.T) {
 				if _, err = conn.Exec(ctx, `UPDATE queen.log_consumers SET `+c.now); err != nil {
 					return err
 				}
-				return conn.QueryRow(ctx, `SELECT queen.log_ack_decide_v1($1, $2, '', $3, NULL, $4, $5, $6)`,
+				return conn.QueryRow(ctx, `SELECT queen.log_ack_decide_v3($1, $2, '', $3, NULL, NULL, NULL, NULL, $4, $5, $6)`,
 					pid, group, ids, committed, end, offs).Scan(&raw)
 			}))
 			got := object(t, raw)
@@ -326,12 +326,12 @@ func TestASearchHoldsNoCursor(t *testing.T) {
 	b.leased(pid, group, "w", 3, 6)
 	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			_, err := tx.Exec(ctx, `SELECT queen.log_ack_seek_v1($1, $2, 'w', $3)`, pid, group, [][]byte{hash(1), hash(99)})
+			_, err := tx.Exec(ctx, `SELECT queen.log_ack_seek_v2($1, $2, 'w', $3, NULL, NULL, NULL)`, pid, group, [][]byte{hash(1), hash(99)})
 			b.exec(`SELECT FROM queen.log_consumers FOR UPDATE NOWAIT`)
 			return err
 		})
 	}))
-	out, err := b.store.AckByHash(t.Context(), pid, group, "w", hashes(1, 99, 5), nil)
+	out, err := b.ackByHash(t.Context(), pid, group, "w", hashes(1, 99, 5), nil)
 	require.NoError(t, err)
 	require.Equal(t, store.AckOutcome{OK: true, Acked: 2, Offset: 5, Noop: []int{0}, Unresolved: []int{1}}, out)
 }
@@ -353,7 +353,7 @@ func TestATransactionAcksWholeBatches(t *testing.T) {
 	require.Equal(t, finished(4, 14), b.state(pid, "b"))
 
 	b.leased(pid, "c", "w", 0, 4)
-	_, err = b.store.AckByHash(t.Context(), pid, "c", "w", hashes(1), statuses(ok))
+	_, err = b.ackByHash(t.Context(), pid, "c", "w", hashes(1), statuses(ok))
 	require.NoError(t, err)
 	tx.Acks = tx.Acks[:1]
 	tx.Acks[0].Group = "c"

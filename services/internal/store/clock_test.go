@@ -54,7 +54,7 @@ func TestClockSetBackKeepsDelays(t *testing.T) {
 			p.AutoAck = true
 			require.Equal(t, want, b.specific(queue, "p", p), "%s: %s", queue, why)
 		}
-		require.EqualValues(t, fetched, b.count(`SELECT count(*) FROM queen.log_fetch_v1($1, '{delay}', '{p}', '{0}', '{9999}', 1, 9999, 9999, 9)
+		require.EqualValues(t, fetched, b.count(`SELECT count(*) FROM queen.log_fetch_v3($1, '{delay}', '{p}', '{0}', NULL, '{9999}', 1, 9999, 9999, 9, TRUE)
 			WHERE r_kind = 'segment'`, store.DefaultTenant()), why)
 	}
 	b.dateLogAhead("9 minutes")

@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -142,14 +141,6 @@ func (s *Store) openSnapshot(stored []byte, sealed bool) ([]byte, error) {
 	return payload, nil
 }
 
-// Replay is a request to move a dead letter into a partition.
-type Replay struct {
-	Tenant           uuid.UUID
-	ID               uuid.UUID // the dead letter's id
-	Queue, Partition string    // created if they do not exist
-	Hash, Blob       []byte    // a segment of one message
-}
-
 // ReplayResult is the outcome of a replay.
 type ReplayResult string
 
@@ -160,25 +151,10 @@ const (
 	ReplayGone      ReplayResult = "gone"      // the dead letter does not exist
 )
 
-// Replayed is the result of a Replay.
+// Replayed is the result of log_dlq_replay_v1.
 type Replayed struct {
 	Result ReplayResult `json:"result"`
 	Offset int64        `json:"offset"` // offset of the moved message, or of the existing duplicate
-}
-
-// DLQReplay moves a dead letter to the end of a partition, in one transaction
-// (log_dlq_replay_v1).
-func (s *Store) DLQReplay(ctx context.Context, r Replay) (Replayed, error) {
-	text, err := s.of(r.Tenant).confirmed().rawJSON(ctx, "replay dead letter", `SELECT queen.log_dlq_replay_v1($1, $2, $3, $4, $5, $6)`,
-		r.ID, r.Queue, r.Partition, r.Hash, r.Blob, r.Tenant)
-	if err != nil {
-		return Replayed{}, err
-	}
-	var out Replayed
-	if err := json.Unmarshal(text, &out); err != nil {
-		return Replayed{}, fmt.Errorf("replay dead letter: %w: %w", errUnreadable, err)
-	}
-	return out, nil
 }
 
 // DLQDelete deletes the dead letters of all groups for a partition and transaction id, and returns

@@ -20,13 +20,9 @@ func (b *bench) withDeadLetter(queue, group string) (pid, id uuid.UUID) {
 
 func (b *bench) replay(id uuid.UUID, queue string) store.Replayed {
 	b.t.Helper()
-	out, err := b.store.DLQReplay(b.t.Context(), replayOf(id, queue))
+	out, err := b.replayed(b.t.Context(), store.DefaultTenant(), id, queue, hash(77))
 	require.NoError(b.t, err)
 	return out
-}
-
-func replayOf(id uuid.UUID, queue string) store.Replay {
-	return store.Replay{Tenant: store.DefaultTenant(), ID: id, Queue: queue, Partition: "p", Hash: hash(77), Blob: []byte("frames")}
 }
 
 func TestAReplayIsOneTransaction(t *testing.T) {
@@ -55,10 +51,10 @@ func TestReplaysThatAreRejectedCreateNothing(t *testing.T) {
 	b := setup(t)
 	_, id := b.withDeadLetter("q", "g")
 	_, timer := b.withDeadLetter("q2", store.TimerGroup)
-	foreign := replayOf(id, "new")
-	foreign.Tenant = uuid.New()
-	for name, r := range map[string]store.Replay{"unknown": replayOf(uuid.New(), "new"), "foreign": foreign, "a timer's": replayOf(timer, "new")} {
-		out, err := b.store.DLQReplay(t.Context(), r)
+	for name, r := range map[string]struct{ tenant, id uuid.UUID }{
+		"unknown": {store.DefaultTenant(), uuid.New()}, "foreign": {uuid.New(), id}, "a timer's": {store.DefaultTenant(), timer},
+	} {
+		out, err := b.replayed(t.Context(), r.tenant, r.id, "new", hash(77))
 		require.NoError(t, err)
 		require.Equal(t, store.ReplayGone, out.Result, name)
 	}
@@ -86,7 +82,7 @@ func TestReplayLocksPartitionBeforeDeadLetter(t *testing.T) {
 	release := b.hold(`SELECT FROM queen.log_partitions WHERE id = $1 FOR UPDATE`, pid)
 	done := make(chan store.Replayed, 1)
 	go func() {
-		out, err := b.store.DLQReplay(t.Context(), replayOf(id, "q"))
+		out, err := b.replayed(t.Context(), store.DefaultTenant(), id, "q", hash(77))
 		if err != nil {
 			t.Error(err)
 		}
@@ -111,7 +107,7 @@ func TestReplayDetectsDuplicatePushedWhileWaiting(t *testing.T) {
 	release := b.hold(`SELECT queen.log_push_one_v1('q', 'p', 1, $1, -1, 'x'::bytea)`, hash(77))
 	done := make(chan store.Replayed, 1)
 	go func() {
-		out, err := b.store.DLQReplay(t.Context(), replayOf(id, "q"))
+		out, err := b.replayed(t.Context(), store.DefaultTenant(), id, "q", hash(77))
 		if err != nil {
 			t.Error(err)
 		}

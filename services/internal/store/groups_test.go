@@ -346,8 +346,6 @@ func TestDeleteUnknownGroup(t *testing.T) {
 	want := map[string]any{"success": true, "consumerGroup": "g", "deletedPartitions": 0.0, "metadataDeleted": true}
 	require.Equal(t, want, b.deleteGroup("g", true))
 	require.Equal(t, want, b.resultOf(`SELECT queen.log_delete_consumer_group_v1('g')`))
-	want["queueName"] = "none"
-	require.Equal(t, want, b.resultOf(`SELECT queen.delete_consumer_group_for_queue_v1('g', 'none')`))
 	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_consumers`))
 }
 
@@ -373,8 +371,8 @@ func TestDeletionInOneTransaction(t *testing.T) {
 		return rows
 	}
 	require.Equal(t, [3]int64{6, 3, 3}, left("g"))
-	require.Equal(t, map[string]any{"success": true, "consumerGroup": "g", "queueName": "q", "deletedPartitions": 2.0, "metadataDeleted": false},
-		b.resultOf(`SELECT queen.delete_consumer_group_for_queue_v1('g', 'q', FALSE)`))
+	require.Equal(t, map[string]any{"success": true, "consumerGroup": "g", "deletedPartitions": 2.0, "metadataDeleted": false},
+		b.resultOf(`SELECT r_answer FROM queen.log_delete_group_step_v1('g', 'q', FALSE, $1, $2, 100, 0)`, store.DefaultTenant(), uuid.Nil))
 	require.Equal(t, [3]int64{4, 3, 2}, left("g"))
 	require.Equal(t, map[string]any{"success": true, "consumerGroup": "g", "deletedPartitions": 2.0, "metadataDeleted": true},
 		b.resultOf(`SELECT queen.log_delete_consumer_group_v1('g')`))
@@ -471,7 +469,7 @@ func TestGroupChangesUnderConcurrentTraffic(t *testing.T) {
 					break
 				}
 				last := l.Segments[len(l.Segments)-1]
-				_, err = b.store.AckMulti(ctx, []store.AckRow{{PartitionID: l.PartitionID, Group: "g", Worker: p.Worker, End: last.Base + int64(last.Take) - 1, Count: 1}})
+				_, err = b.ackMulti(ctx, []store.AckRow{{PartitionID: l.PartitionID, Group: "g", Worker: p.Worker, End: last.Base + int64(last.Take) - 1, Count: 1}})
 			}
 			return err
 		})

@@ -49,27 +49,6 @@ type HotlistRing struct {
 	Queue, Group string
 }
 
-// HotlistRow is a partition that may have messages for one of the requested rings.
-type HotlistRow struct {
-	Ring int // index into the requested rings
-	PartitionRef
-}
-
-// HotlistRecent lists, for each ring, up to limit recently written partitions that may have
-// messages for the group (log_hotlist_recent_v1). within is rounded up to whole seconds.
-func (s *Store) HotlistRecent(ctx context.Context, rings []HotlistRing, within time.Duration, limit int) (found []HotlistRow, err error) {
-	err = ofEach(s, rings, func(r *HotlistRing) uuid.UUID { return r.Tenant }).db.Do(ctx, "list recent partitions", func(ctx context.Context, conn *pgx.Conn) error {
-		rows, err := conn.Query(ctx, `SELECT r_ring, r_id, r_name FROM queen.log_hotlist_recent_v1($1, $2, $3, $4, $5)`,
-			recentArgs(rings, within, limit)...)
-		if err != nil {
-			return err
-		}
-		found, err = pgx.CollectRows(rows, pgx.RowToStructByPos[HotlistRow])
-		return err
-	})
-	return found, err
-}
-
 func recentArgs(rings []HotlistRing, within time.Duration, limit int) []any {
 	tenants, queues, groups := make([]uuid.UUID, len(rings)), make([]string, len(rings)), make([]string, len(rings))
 	for i, r := range rings {
@@ -105,34 +84,20 @@ type KnownPush struct {
 	LastOffset  int64
 }
 
-// HotlistWatchExcept returns, for each ring, the partitions of HotlistRecent and everything else that
-// a lost hint could have reported (log_hotlist_watch_v2). It leaves out the writes of the known pushes.
+// HotlistWatch returns, for each ring, up to limit recently written partitions that may have messages, and everything
+// else that a lost hint could have reported (log_hotlist_watch_v2). It leaves out the writes of the known pushes.
 // A held partition is listed only if its hold ends within ahead.
-func (s *Store) HotlistWatchExcept(
+func (s *Store) HotlistWatch(
 	ctx context.Context, rings []HotlistRing, known []KnownPush, within time.Duration, limit int, ahead time.Duration,
-) ([]HotlistSight, error) {
-	return s.hotlistWatch(ctx, rings, nil, known, within, limit, ahead)
-}
-
-// hotlistWatch also takes, for each ring, partitions to check regardless of when they were written.
-func (s *Store) hotlistWatch(
-	ctx context.Context, rings []HotlistRing, recheck [][]string, known []KnownPush, within time.Duration, limit int, ahead time.Duration,
 ) (states []HotlistSight, err error) {
 	ids, offsets := make([]uuid.UUID, len(known)), make([]int64, len(known))
 	for i, push := range known {
 		ids[i], offsets[i] = push.PartitionID, push.LastOffset
 	}
-	var ringOf []int32
-	var names []string
-	for ring, some := range recheck {
-		for _, name := range some {
-			ringOf, names = append(ringOf, int32(ring)), append(names, name)
-		}
-	}
 	err = ofEach(s, rings, func(r *HotlistRing) uuid.UUID { return r.Tenant }).db.Do(ctx, "watch hot list", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_age, r_moved_at, r_delay, r_window, COALESCE(r_paused_for, '0'), r_ids, r_names, r_waits_us
-			FROM queen.log_hotlist_watch_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
-			append(recentArgs(rings, within, limit), ringOf, names, secondsUp(ahead), ids, offsets)...)
+			FROM queen.log_hotlist_watch_v2($1, $2, $3, $4, $5, NULL, NULL, $6, $7, $8)`,
+			append(recentArgs(rings, within, limit), secondsUp(ahead), ids, offsets)...)
 		if err != nil {
 			return err
 		}

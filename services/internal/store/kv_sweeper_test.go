@@ -116,8 +116,8 @@ func sweepStepsReadLittle(t *testing.T, whileEmpty string) {
 		{"kv", `SELECT queen.kv_expire_step_v1(` + shards + `, '2000-01-01T00:00:00Z', 5)`, 0},
 		{"log_timers", `SELECT queen.log_timers_due_v1(` + shards + `, '2000-01-01T00:00:00Z')`, 64},
 		{"log_timers", `SELECT queen.log_timers_due_v1(` + shards + `, NULL, 10)`, 90},
-		{"log_timers", `SELECT count(*) FROM queen.log_timers_claim_v1(` + shards + `, '2000-01-01T00:00:00Z')`, 0},
-		{"log_timers", `SELECT count(*) FROM queen.log_timers_claim_v1(` + shards + `, NULL, 1000, 10)`, 64*8 + 40}, // reads the earliest rows of every shard
+		{"log_timers", `SELECT count(*) FROM queen.log_timers_claim_v2(` + shards + `, '2000-01-01T00:00:00Z')`, 0},
+		{"log_timers", `SELECT count(*) FROM queen.log_timers_claim_v2(` + shards + `, NULL, 1000, 10)`, 64*8 + 40}, // reads the earliest rows of every shard
 		{"log_timers", `SELECT queen.log_timers_fire_v1(ARRAY['00000000-0000-0000-0000-000000000001'::uuid], ARRAY['q'], ARRAY['p'], ARRAY[1],
 			ARRAY['0123456789abcdef'::bytea], ARRAY[''::bytea], ARRAY['k7'], ARRAY[1], ARRAY['00000000-0000-0000-0000-000000000001'::uuid])`, 4},
 		{"log_timers", `SELECT queen.log_timers_fail_v1(ARRAY['00000000-0000-0000-0000-000000000001'::uuid], ARRAY['q'], ARRAY['k7'], ARRAY['00000000-0000-0000-0000-000000000001'::uuid])`, 4},

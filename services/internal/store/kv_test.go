@@ -524,9 +524,6 @@ func TestKVHelpersAcceptEveryInput(t *testing.T) {
 		`queen.kv_live_v1(now() + INTERVAL '1 us', now())`:                  "true",
 		`queen.kv_live_v1(now(), NULL)`:                                     "false",
 		`queen.kv_live_v1(NULL, NULL)`:                                      "true",
-		`queen.kv_ver_v1(7, NULL, now())`:                                   "7",
-		`queen.kv_ver_v1(7, now(), now())`:                                  "0",
-		`queen.kv_ver_v1(NULL, NULL, now())`:                                "0",
 		`queen.kv_num_v1('1.50', NULL, now())`:                              "1.50",
 		`queen.kv_num_v1('"1"', NULL, now())`:                               "0",
 		`queen.kv_num_v1('[1]', NULL, now())`:                               "0",
@@ -558,8 +555,8 @@ func TestKVHelpersAcceptEveryInput(t *testing.T) {
 	}
 	require.Zero(t, b.count(`SELECT count(*) FROM pg_proc WHERE pronamespace = 'queen'::regnamespace AND (proname LIKE 'kv\_%' OR proname LIKE 'log\_timer%')
 		AND (prosecdef OR NOT has_function_privilege('public', oid, 'EXECUTE'))`), "everybody may, with their own rights")
-	require.EqualValues(t, 5, b.count(`SELECT count(*) FROM pg_proc WHERE pronamespace = 'queen'::regnamespace AND proargnames IS NULL AND provolatile = 'i'
-		AND proname IN ('kv_live_v1', 'kv_ver_v1', 'kv_num_v1', 'kv_prefix_end_v1', 'kv_check_names_v1')`), "known by a list of types")
+	require.EqualValues(t, 4, b.count(`SELECT count(*) FROM pg_proc WHERE pronamespace = 'queen'::regnamespace AND proargnames IS NULL AND provolatile = 'i'
+		AND proname IN ('kv_live_v1', 'kv_num_v1', 'kv_prefix_end_v1', 'kv_check_names_v1')`), "known by a list of types")
 }
 
 // The shard of a key must never change, because it is stored.

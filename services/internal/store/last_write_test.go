@@ -113,9 +113,8 @@ func TestAWriteThatLeavesTheIndexAloneIsFound(t *testing.T) {
 	written := b.queued(segment("q", "written", 2))
 	before := written.CreatedAt.Add(-time.Second)
 
-	recent, err := b.store.HotlistRecent(ctx, []store.HotlistRing{{Tenant: tenant, Queue: "q", Group: "g"}}, 20*time.Second, 10)
-	require.NoError(t, err)
-	require.Equal(t, []store.HotlistRow{{PartitionRef: store.PartitionRef{ID: written.PartitionID, Name: "written"}}}, recent, "a lost hint")
+	recent := b.recentPartitions([]store.HotlistRing{{Tenant: tenant, Queue: "q", Group: "g"}}, 20, 10)
+	require.Equal(t, []recentPartition{{PartitionRef: store.PartitionRef{ID: written.PartitionID, Name: "written"}}}, recent, "a lost hint")
 
 	require.Equal(t, []string{"written"}, b.sweep("q", &before, 5), "changed partitions")
 	listed := b.bench.list(store.MessageFilter{Tenant: tenant, From: before, Limit: 5})
@@ -177,7 +176,7 @@ func TestTheWatchQueryLeavesOutOnlyKnownPushes(t *testing.T) {
 	second := b.push(segment("q", "a", 3), segment("q", "c", 1))
 	watch := func(known ...store.KnownPush) (names []string) {
 		rings := []store.HotlistRing{{Tenant: store.DefaultTenant(), Queue: "q", Group: "g"}}
-		states, err := b.store.HotlistWatchExcept(t.Context(), rings, known, time.Minute, 10, 0)
+		states, err := b.store.HotlistWatch(t.Context(), rings, known, time.Minute, 10, 0)
 		require.NoError(t, err)
 		for _, p := range states[0].Lanes {
 			names = append(names, p.Name)

@@ -231,35 +231,19 @@ func (s *swarm) consume(ctx context.Context) error {
 	}
 	switch rand.IntN(5) {
 	case 0:
-		_, _, err = s.store.RenewLease(ctx, first.Worker, 60)
+		_, _, err = s.renewLease(ctx, first.Worker, 60)
 	case 1:
-		_, err = s.store.AckByHash(ctx, first.PartitionID, first.Group, first.Worker, hashes(1),
+		_, err = s.ackByHash(ctx, first.PartitionID, first.Group, first.Worker, hashes(1),
 			statuses(oneOf(store.AckCompleted, store.AckFailed, store.AckRetry, store.AckDLQ)))
 	case 2:
-		return failure(s.store.AckMulti(ctx, rows))
+		return failure(s.ackMulti(ctx, rows))
 	default:
-		_, _, err = s.store.AckAndPop(ctx, rows, oneOf(true, false), s.next(first))
+		_, err = s.store.AckWhole(ctx, rows, oneOf(true, false))
 	}
 	if err != nil {
 		return err
 	}
 	return failure(s.store.AckWhole(ctx, rows, true))
-}
-
-// next pops from all partitions, including those just acknowledged. Only half of the calls have a
-// handover, because it stops the acks from waiting for cursors.
-func (s *swarm) next(first swarmBatch) (next store.Next) {
-	if rand.IntN(2) == 0 {
-		next.Handovers = []store.Handover{{Worker: first.Worker, Until: first.End + 1, Segment: first.segment}}
-	}
-	for _, queue := range s.queues() {
-		pop := store.MultiPop{Tenant: store.DefaultTenant(), Queue: queue, Group: first.Group, AutoAck: true}
-		for _, partition := range s.partitions() {
-			pop.Claims = append(pop.Claims, store.PopClaim{Partition: partition, Budget: 1, Worker: "next", MaxBytes: 1 << 20})
-		}
-		next.Pops = append(next.Pops, pop)
-	}
-	return next
 }
 
 func (s *swarm) timer() string {
@@ -329,18 +313,9 @@ func (s *swarm) redrive(ctx context.Context) error {
 	if err != nil || len(plan.Messages) == 0 {
 		return err
 	}
-	var segments []store.RedriveSegment
-	for _, partition := range s.partitions()[:2] {
-		segments = append(segments, store.RedriveSegment{Partition: partition, Count: 1, Hashes: hash(1), Blob: []byte("x")})
-	}
-	if ids := slices.Concat(plan.Messages...); rand.IntN(2) == 0 {
-		_, err = s.store.RedriveMove(ctx, f, segments, ids)
-	} else { // for one group, which updates each partition twice
-		err = s.db.Do(ctx, "test", func(ctx context.Context, conn *pgx.Conn) error {
-			return failure(conn.Exec(ctx, `SELECT queen.log_redrive_move_v1($1, $2, $3, '{1,1}', $4, '{x,x}', $5, $6)`,
-				f.Tenant, f.ToQueue, []string{segments[0].Partition, segments[1].Partition}, [][]byte{hash(1), hash(1)}, ids, s.group()))
-		})
-	}
+	// A redrive for one group updates each partition twice.
+	err = s.scan(ctx, `SELECT queen.log_redrive_move_v1($1, $2, $3, '{1,1}', $4, '{x,x}', $5, NULLIF($6, ''))`,
+		[]any{f.Tenant, f.ToQueue, s.partitions()[:2], [][]byte{hash(1), hash(1)}, slices.Concat(plan.Messages...), oneOf("", s.group())}, nil)
 	if err != nil {
 		return err
 	}
@@ -360,14 +335,13 @@ func (s *swarm) deadLetters(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		switch replay := replayOf(filed.ID, s.queue()); rand.IntN(4) {
+		switch tenant := store.DefaultTenant(); rand.IntN(4) {
 		case 0:
-			_, err = s.store.DLQDelete(ctx, replay.Tenant, b.PartitionID, "t")
+			_, err = s.store.DLQDelete(ctx, tenant, b.PartitionID, "t")
 		case 1:
-			_, err = s.store.DLQPurge(ctx, store.DLQFilter{Tenant: replay.Tenant, Queue: replay.Queue}, 10)
+			_, err = s.store.DLQPurge(ctx, store.DLQFilter{Tenant: tenant, Queue: s.queue()}, 10)
 		case 2:
-			replay.Hash = hash(rand.Uint64())
-			_, err = s.store.DLQReplay(ctx, replay)
+			_, err = s.replayed(ctx, tenant, filed.ID, s.queue(), hash(rand.Uint64()))
 		}
 		if err != nil {
 			return err

@@ -95,7 +95,7 @@ func TestConcurrentPopsDeliverEachPartitionInOrder(t *testing.T) {
 						return err
 					}
 					l.release(batch.PartitionID)
-					out, err := b.store.AckAt(ctx, batch.PartitionID, "g", worker, last, true, 0)
+					out, err := b.ackAt(ctx, batch.PartitionID, "g", worker, last, true, 0)
 					if err != nil {
 						return err
 					}

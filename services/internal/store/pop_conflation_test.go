@@ -23,7 +23,6 @@ func TestOnlyACallerThatCanConflateGetsAConflatedLease(t *testing.T) {
 	require.Equal(t, []span{{"p", 4, 4}}, b.wildcard("q", conflating(true)))
 	require.Equal(t, int64(1), conflated())
 	b.crash()
-	require.Empty(t, b.fused("q", false, "p")[0].Segments, "it is left to the list pop")
 	require.Equal(t, 5, b.list("q", []string{"p"}, popArgs("g", 10)).Claimed[0].Messages(), "as a released broker calls it")
 	require.Zero(t, conflated())
 	b.crash()

@@ -93,26 +93,6 @@ func TestMaxDeliveriesWithOneLeaseOnSeveralPartitions(t *testing.T) {
 	require.Equal(t, int64(1), b.givenUp())
 }
 
-func TestMaxDeliveriesInFusedPops(t *testing.T) {
-	t.Parallel()
-	b := setupPop(t)
-	for name, n := range map[string]int64{"a": 1, "b": 3} {
-		b.start(b.lay("q", name, laid{0, n, hour, nil}), "g", -1)
-	}
-	b.registered("q", "g")
-	b.option("q", "max_deliveries", 1)
-	sizes := func() (n []int) {
-		for _, s := range b.fused("q", false, "a", "b") {
-			n = append(n, s.Messages())
-		}
-		return n
-	}
-	require.Equal(t, []int{1, 3}, sizes())
-	b.crash()
-	require.Equal(t, []int{0, 1}, sizes(), "each fused pop is a response of its own")
-	require.Equal(t, int64(1), b.givenUp())
-}
-
 func TestMaxDeliveriesCountsFromWhenItIsSet(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)

@@ -181,3 +181,26 @@ func (b *popBench) inTx(fn func(ctx context.Context, tx pgx.Tx) error) {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return fn(ctx, tx) })
 	}))
 }
+
+// registered registers a group on a queue, which PopMulti requires.
+func (b *popBench) registered(queue, group string) {
+	b.t.Helper()
+	b.exec(`INSERT INTO queen.consumer_groups_metadata
+			(tenant_id, consumer_group, queue_id, partition_name, namespace, task, subscription_mode, subscription_timestamp)
+		SELECT tenant_id, $2, id, '', '', '', 'all', '1970-01-01' FROM queen.queues WHERE name = $1`, queue, group)
+}
+
+// partitions stores n messages in each partition, in segments of up to three. It also registers
+// group g and creates its cursors.
+func (b *popBench) partitions(n int64, partitions ...string) map[string]uuid.UUID {
+	b.t.Helper()
+	pids := make(map[string]uuid.UUID)
+	for _, p := range partitions {
+		for base := int64(0); base < n; base += 3 {
+			pids[p] = b.lay("q", p, laid{base, min(3, n-base), hour, nil})
+		}
+		b.start(pids[p], "g", -1)
+	}
+	b.registered("q", "g")
+	return pids
+}

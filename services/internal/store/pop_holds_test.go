@@ -34,7 +34,6 @@ func TestNoPopClaimsAHeldPartition(t *testing.T) {
 			p.AutoAck, p.Miss = autoAck, &miss
 			require.Empty(t, b.wildcard("q", p), tt.name)
 			require.Empty(t, b.discover("", "", p), tt.name)
-			require.Empty(t, b.fused("q", autoAck, "p")[0].Segments, tt.name)
 			require.Empty(t, b.specific("q", "p", p), tt.name)
 			require.False(t, miss.Contended, tt.name)
 			require.Equal(t, tt.ends, miss.Due > time.Minute, tt.name)
@@ -53,13 +52,4 @@ func TestNoPopClaimsAHeldPartition(t *testing.T) {
 	b.exec(`UPDATE queen.log_consumers SET retry_at = now()`)
 	require.Len(t, b.specific("q", "p", popArgs("g", 10)), 1)
 	require.Zero(t, b.count(`SELECT count(retry_at) FROM queen.log_consumers`), "the claim ends the wait")
-}
-
-// fused pops up to ten messages from each partition for group g, each under a lease of its own.
-func (b *popBench) fused(queue string, autoAck bool, partitions ...string) []store.PopServed {
-	m := store.MultiPop{Tenant: popArgs("g", 1).Tenant, Queue: queue, Group: "g", AutoAck: autoAck}
-	for _, p := range partitions {
-		m.Claims = append(m.Claims, store.PopClaim{Partition: p, Budget: 10, Worker: "w-" + p, MaxBytes: 1 << 20})
-	}
-	return b.multi(m)
 }

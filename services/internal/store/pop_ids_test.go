@@ -35,12 +35,6 @@ func TestAPopIgnoresAnIDThatDoesNotMatchItsName(t *testing.T) {
 		require.Len(t, result.Claimed, 1, group)
 		require.Equal(t, own, result.Claimed[0].PartitionID, group)
 		require.Equal(t, store.StateEmpty, result.States[0].State, group)
-
-		b.expire(own)
-		fused := claims(10, "missing", "a")
-		fused.Group, fused.CreateCursors, fused.Claims[0].PartitionID, fused.Claims[1].PartitionID = group, true, id, id
-		served := b.multi(fused)
-		require.Equal(t, []uuid.UUID{uuid.Nil, own}, []uuid.UUID{served[0].PartitionID, served[1].PartitionID}, group)
 	}
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers WHERE partition_id <> $1`, own))
 }

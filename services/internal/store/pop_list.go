@@ -16,9 +16,8 @@ const StateHeld = "held"
 // PopList claims from the caller's candidates and reports the state of each one that it examined
 // (log_pop_list_v3). A repeated candidate is ignored.
 func (s *Store) PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p Pop) (PopListResult, error) {
-	call := listCall{queue: queue, firstContact: true, Pop: p}
+	call := listCall{queue: queue, skipWindow: skipWindow, Pop: p}
 	call.addCandidates(partitions, p.PartitionIDs)
-	call.add(&PopClaim{Budget: p.Budget, LeaseSeconds: p.LeaseSeconds, Worker: p.Worker, MaxBytes: popBytes(p.MaxBytes), SkipWindow: skipWindow})
 	if err := s.popList(ctx, "pop list", &call); err != nil {
 		return PopListResult{}, err
 	}
@@ -73,7 +72,7 @@ type skippedCandidate struct {
 }
 
 // result lists the claims and the states in the order of the candidates.
-func (r *listReport) result(candidates []string, served []PopServed) PopListResult {
+func (r *listReport) result(candidates []string, served []servedCandidate) PopListResult {
 	result := PopListResult{Claimed: make([]Popped, 0, len(served)), States: make([]CandidateState, 0, len(served))}
 	skipped := r.Skipped
 	for i := range served {

@@ -20,19 +20,20 @@ const listStatement = `SELECT * FROM queen.log_pop_list_v3($1, $2, $3, $4, $5, $
 
 // listCall is one call of log_pop_list_v3.
 type listCall struct {
-	Pop                 // without the fields that a request has
-	queue               string
-	partitions          []string
-	ids                 pgtype.FlatArray[pgtype.UUID] // of the partitions; NULL if unknown
-	fused, firstContact bool
-	// The requests.
-	workers         []string
-	budgets, leases []int32
-	maxBytes        []int64
-	skipWindow      []bool
+	Pop
+	queue      string
+	partitions []string
+	ids        pgtype.FlatArray[pgtype.UUID] // of the partitions; NULL if unknown
+	skipWindow bool
 	// The result.
-	served []PopServed // for each candidate
-	report []byte      // JSON, or nil
+	served []servedCandidate // for each candidate
+	report []byte            // JSON, or nil
+}
+
+// servedCandidate has no segments if the partition is missing, empty, leased, locked or not yet due.
+type servedCandidate struct {
+	Popped
+	LastOffset int64 // of the partition when it was leased
 }
 
 // addCandidate appends a partition. Its id may be zero.
@@ -55,13 +56,6 @@ func (c *listCall) addCandidates(names []string, ids []uuid.UUID) {
 	}
 }
 
-// add appends a request.
-func (c *listCall) add(r *PopClaim) {
-	c.workers, c.skipWindow = append(c.workers, r.Worker), append(c.skipWindow, r.SkipWindow)
-	c.budgets, c.leases = append(c.budgets, int32(min(r.Budget, math.MaxInt32))), append(c.leases, int32(min(r.LeaseSeconds, math.MaxInt32)))
-	c.maxBytes = append(c.maxBytes, min(r.MaxBytes, math.MaxInt32))
-}
-
 func (c *listCall) args() []any {
 	var conflatedMax *int
 	if c.Conflation != nil {
@@ -69,15 +63,16 @@ func (c *listCall) args() []any {
 	}
 	k := knownColumns(c.Known)
 	return []any{
-		c.Tenant, c.queue, c.Group, c.partitions, c.workers, c.budgets, c.maxBytes, c.leases, c.skipWindow, c.AutoAck, c.MaxPartitions,
-		c.firstContact, c.SubMode, c.SubFrom, c.fused, conflatedMax, c.Conflation != nil && c.Conflation.Asked,
+		c.Tenant, c.queue, c.Group, c.partitions, []string{c.Worker}, []int32{int32(min(c.Budget, math.MaxInt32))},
+		[]int64{min(popBytes(c.MaxBytes), math.MaxInt32)}, []int32{int32(min(c.LeaseSeconds, math.MaxInt32))}, []bool{c.skipWindow},
+		c.AutoAck, c.MaxPartitions, true, c.SubMode, c.SubFrom, false, conflatedMax, c.Conflation != nil && c.Conflation.Asked,
 		k.partitions, k.bases, k.times, c.MaxStoredBytes, c.ids,
 	}
 }
 
 // read reads the result.
 func (c *listCall) read(rows pgx.Rows) error {
-	c.served, c.report = make([]PopServed, len(c.partitions)), nil
+	c.served, c.report = make([]servedCandidate, len(c.partitions)), nil
 	var r listRow
 	_, err := pgx.ForEachRow(rows, r.dest(), func() error {
 		if r.at == 0 {
@@ -114,7 +109,7 @@ func (r *listRow) dest() []any {
 }
 
 // addTo appends the slice to the batch of its candidate.
-func (r *listRow) addTo(served []PopServed, candidates []string) error {
+func (r *listRow) addTo(served []servedCandidate, candidates []string) error {
 	if r.at < 1 || int(r.at) > len(served) {
 		return fmt.Errorf("%w: a slice of candidate %d of %d", errUnreadable, r.at, len(served))
 	}

@@ -159,8 +159,7 @@ func TestListPopLocksNoMoreThanItClaims(t *testing.T) {
 	require.NoError(t, err)
 	tx, err := session.Begin(t.Context())
 	require.NoError(t, err)
-	_, err = tx.Exec(t.Context(), `SELECT * FROM queen.log_pop_span_v1('q', 'g', ARRAY['a', 'b', 'c', 'd'], 15, 60, 'w', FALSE, 0, 'all', '', FALSE,
-		'00000000-0000-0000-0000-000000000001', NULL, NULL)`)
+	_, err = tx.Exec(t.Context(), `SELECT * FROM queen.log_pop_list_v1('q', 'g', ARRAY['a', 'b', 'c', 'd'], 15, 60, 'w', FALSE, 0, 'all', '')`)
 	require.NoError(t, err)
 	other := b.list("q", []string{"a", "b", "c", "d"}, listArgs(100, 4))
 	require.Equal(t, []span{{"c", 0, 9}, {"d", 0, 9}}, spans(other.Claimed))

@@ -33,10 +33,8 @@ func (b *popBench) pauseUntil(partition, until string) {
 func (b *popBench) offered() map[string]bool {
 	b.t.Helper()
 	ctx, tenant := b.t.Context(), store.DefaultTenant()
-	queue, err := b.store.ProbeQueue(ctx, tenant, "q", "g")
-	require.NoError(b.t, err)
-	discovery, err := b.store.ProbeDiscovery(ctx, tenant, "", "", "g")
-	require.NoError(b.t, err)
+	queue := b.probe(`r_pending FROM queen.log_probe_queue_v1('q', 'g', $1)`, tenant)
+	discovery := b.probe(`r_pending FROM queen.log_probe_discovery_v1('', '', 'g', $1)`, tenant)
 	partitions, err := b.store.ProbePartitions(ctx, []store.LaneGroup{{Tenant: tenant, Queue: "q", Partition: "p", Group: "g"}})
 	require.NoError(b.t, err)
 	require.NotEqual(b.t, partitions[0].Held, partitions[0].Pending)
@@ -46,10 +44,10 @@ func (b *popBench) offered() map[string]bool {
 	require.NoError(b.t, err)
 	rescan, _, err := b.store.HotlistRescan(ctx, ringOfG, uuid.Nil, 10, time.Minute)
 	require.NoError(b.t, err)
-	watch, err := b.store.HotlistWatchAhead(ctx, []store.HotlistRing{ringOfG}, [][]string{{"p"}}, time.Minute, 10, time.Minute)
+	watch, err := b.store.HotlistWatch(ctx, []store.HotlistRing{ringOfG}, nil, 1000*time.Hour, 10, time.Minute)
 	require.NoError(b.t, err)
 	return map[string]bool{
-		"queue": queue.Pending, "discovery": discovery.Pending, "partitions": partitions[0].Pending, "partition": partition,
+		"queue": queue, "discovery": discovery, "partitions": partitions[0].Pending, "partition": partition,
 		"estimate": estimate > 0, "rescan": len(rescan) > 0, "watch": len(watch[0].Lanes) > 0,
 	}
 }
@@ -130,7 +128,7 @@ func TestRescansAndTheWatchQueryReportHoldsThatEndSoon(t *testing.T) {
 	require.InDelta(t, 20, waits["waiting"].Seconds(), 10)
 
 	watch := func() store.HotlistSight {
-		sights, err := b.store.HotlistWatchAhead(t.Context(), []store.HotlistRing{ringOfG}, nil, time.Minute, 10, time.Minute)
+		sights, err := b.store.HotlistWatch(t.Context(), []store.HotlistRing{ringOfG}, nil, time.Minute, 10, time.Minute)
 		require.NoError(t, err)
 		return sights[0]
 	}
@@ -145,8 +143,9 @@ func TestRescansAndTheWatchQueryReportHoldsThatEndSoon(t *testing.T) {
 	require.Empty(t, got.Lanes)
 	require.InDelta(t, 3600, got.PausedFor.Seconds(), 20)
 
-	probe, err := b.store.ProbeQueue(t.Context(), store.DefaultTenant(), "q", "g")
-	require.NoError(t, err)
+	var probe store.Probe
+	b.one([]any{&probe.Pending, &probe.Held, &probe.Due}, `SELECT r_pending, r_held, COALESCE(r_due_us, 0) * interval '1 microsecond'
+			FROM queen.log_probe_queue_v1('q', 'g', $1)`, store.DefaultTenant())
 	require.True(t, probe.Held)
 	require.InDelta(t, 3600, probe.Due.Seconds(), 20)
 }

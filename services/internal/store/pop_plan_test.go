@@ -42,16 +42,14 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 		{"one message, bin", `SELECT blobs FROM queen.log_pop_specific_bin_v1('q', 'deep', 'g2', 1, 60, 'w', TRUE, 'all', '')`, 1},
 		{"seven segments", `SELECT blobs FROM queen.log_pop_specific_bin_v1('q', 'deep', 'g3', 70, 60, 'w', TRUE, 'all', '')`, 7},
 		{"list", `SELECT blobs FROM queen.log_pop_list_v1('q', 'g4', ARRAY['deep', 'deeper'], 70, 60, 'w', TRUE, 2, 'all', '')`, 7},
-		{"rows", `SELECT r_blob FROM queen.log_pop_span_v1('q', 'g9', ARRAY['deep', 'deeper'], 70, 60, 'w', TRUE, 2, 'all', '', FALSE,
-			'00000000-0000-0000-0000-000000000001', NULL, NULL)`, 7},
 		{"wildcard", `SELECT blobs FROM queen.log_pop_wildcard_bin_v1('q', 'g5', 10, 60, 'w', TRUE, 1, 'all', '')`, 1},
 		{"delayed", `SELECT blobs FROM queen.log_pop_specific_bin_v1('delayed', 'deep', 'g6', 10, 60, 'w', TRUE, 'all', '')`, 1},
 		{"since a time before everything", `SELECT blobs FROM queen.log_pop_specific_bin_v1('q', 'deep', 'g10', 10, 60, 'w', TRUE, 'all', '2000-01-01')`, 1},
 		{"new, far from the head", `SELECT blobs FROM queen.log_pop_specific_bin_v1('q', 'deep', 'g7', 10, 60, 'w', TRUE, 'new', '')`, 0},
 		{"since a time after everything", `SELECT blobs FROM queen.log_pop_specific_bin_v1('q', 'deep', 'g8', 10, 60, 'w', TRUE, 'all', '2099-01-01')`, 0},
 	}
-	const shared = `SELECT blobs FROM queen.log_pop_multi_v1('00000000-0000-0000-0000-000000000001', 'q', 'g9', ARRAY['deep', 'deeper'],
-		ARRAY[1, 1], ARRAY[0, 0], ARRAY['w', 'w'], ARRAY[100000, 100000], ARRAY[FALSE, FALSE], FALSE, NULL, NULL, NULL)`
+	const shared = `SELECT r_blob FROM queen.log_pop_list_v3('00000000-0000-0000-0000-000000000001', 'q', 'g9', '{deep,deeper}', '{w,w}', '{1,1}',
+		'{100000,100000}', '{0,0}', '{f,f}', FALSE, 0, FALSE, NULL, NULL, FALSE, NULL, FALSE, NULL, NULL, NULL, 0)`
 	const push = `SELECT queen.log_push_multi_v1(ARRAY['names', 'names'], ARRAY['%s', '%s'], ARRAY[1, 1],
 		ARRAY[substr(sha256(''), 1, 16), substr(sha256(''), 1, 16)], ARRAY[-2, -2], ARRAY['1', '1']::bytea[])`
 	for _, queue := range []string{"q", "delayed"} {

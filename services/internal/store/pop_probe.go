@@ -44,20 +44,6 @@ type Probe struct {
 
 const probeColumns = `r_pending, r_held, COALESCE(r_due_us, 0) * interval '1 microsecond'`
 
-// ProbeQueue probes a queue (log_probe_queue_v1).
-func (s *Store) ProbeQueue(ctx context.Context, tenant uuid.UUID, queue, group string) (p Probe, err error) {
-	err = s.of(tenant).scanOne(ctx, "probe queue", `SELECT `+probeColumns+` FROM queen.log_probe_queue_v1($1, $2, $3)`,
-		[]any{queue, group, tenant}, &p.Pending, &p.Held, &p.Due)
-	return p, err
-}
-
-// ProbeDiscovery probes the queues that carry the labels (log_probe_discovery_v1).
-func (s *Store) ProbeDiscovery(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (p Probe, err error) {
-	err = s.of(tenant).scanOne(ctx, "probe discovery", `SELECT `+probeColumns+` FROM queen.log_probe_discovery_v1($1, $2, $3, $4)`,
-		[]any{namespace, task, group, tenant}, &p.Pending, &p.Held, &p.Due)
-	return p, err
-}
-
 // ProbePartitions returns a probe for each key (log_probe_partitions_v1). That of a partition that
 // does not exist is zero.
 func (s *Store) ProbePartitions(ctx context.Context, keys []LaneGroup) ([]Probe, error) {

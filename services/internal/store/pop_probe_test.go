@@ -27,8 +27,14 @@ func TestBatchProbeAgreesWithTheSinglePartitionProbe(t *testing.T) {
 			}
 		}
 	}
-	found, err := b.store.LanesPending(t.Context(), partitions)
+	probes, err := b.store.ProbePartitions(t.Context(), partitions)
 	require.NoError(t, err)
+	var found []int
+	for i, probe := range probes {
+		if probe.Pending {
+			found = append(found, i)
+		}
+	}
 	var want []int
 	for i, l := range partitions {
 		pending, err := b.store.PartitionHasPending(t.Context(), l.Tenant, l.Queue, l.Partition, l.Group)

@@ -94,9 +94,7 @@ func TestEmptyScanMovesTheWatermarkOnlyWhenNothingIsPending(t *testing.T) {
 
 	b.lay("q", "p", laid{1, 1, 0, nil})
 	b.exec(`UPDATE queen.log_partitions SET last_write_at = (SELECT last_empty_scan_at FROM queen.consumer_watermarks) - interval '110 s'`)
-	pending, err := b.store.HasPending(t.Context(), store.DefaultTenant(), "q", "g")
-	require.NoError(t, err)
-	require.True(t, pending)
+	require.True(t, b.probe(`queen.log_has_pending_v1('q', 'g')`))
 	require.Equal(t, []span{{"p", 1, 1}}, b.wildcard("q", popArgs("g", 1)), "two minutes of slack")
 }
 
@@ -302,8 +300,7 @@ func TestProbesHaveNoFalseNegatives(t *testing.T) {
 	b := setupPop(t)
 	tenant, ctx := store.DefaultTenant(), t.Context()
 	probe := func(group string) [3]bool {
-		queue, err := b.store.HasPending(ctx, tenant, "q", group)
-		require.NoError(t, err)
+		queue := b.probe(`queen.log_has_pending_v1('q', $1)`, group)
 		partition, err := b.store.PartitionHasPending(ctx, tenant, "q", "p", group)
 		require.NoError(t, err)
 		labels, err := b.store.DiscoverHasPending(ctx, tenant, "", "", group)
@@ -341,7 +338,7 @@ func TestReseedListsPendingPartitionsInIDOrder(t *testing.T) {
 	after := uuid.Nil
 	got := map[uuid.UUID]string{}
 	for {
-		page, err := b.store.HotlistReseed(t.Context(), store.DefaultTenant(), "q", "g", after, 3)
+		page, err := b.hotlistReseed(t.Context(), store.DefaultTenant(), "q", "g", after, 3)
 		require.NoError(t, err)
 		if len(page) == 0 {
 			break
@@ -353,7 +350,7 @@ func TestReseedListsPendingPartitionsInIDOrder(t *testing.T) {
 		}
 	}
 	require.Equal(t, want, got)
-	page, err := b.store.HotlistReseed(t.Context(), store.DefaultTenant(), "q", "g", uuid.Nil, 0)
+	page, err := b.hotlistReseed(t.Context(), store.DefaultTenant(), "q", "g", uuid.Nil, 0)
 	require.NoError(t, err)
 	require.Len(t, page, 1, "a limit below 1 counts as 1")
 }
@@ -369,10 +366,9 @@ func TestHotlistRecentListsPendingPartitionsOfEachRing(t *testing.T) {
 	b.exec(`UPDATE queen.log_partitions SET last_write_at = clock_timestamp()`)
 	b.exec(`UPDATE queen.log_partitions SET last_write_at = clock_timestamp() - interval '1 minute' WHERE id = $1`, old)
 
-	ask := func(within time.Duration, limit int, rings ...store.HotlistRing) map[store.HotlistRow]bool {
-		rows, err := b.store.HotlistRecent(t.Context(), rings, within, limit)
-		require.NoError(t, err)
-		got := map[store.HotlistRow]bool{}
+	ask := func(within time.Duration, limit int, rings ...store.HotlistRing) map[recentPartition]bool {
+		rows := b.recentPartitions(rings, int(within.Seconds()), limit)
+		got := map[recentPartition]bool{}
 		for _, r := range rows {
 			got[r] = true
 		}
@@ -381,11 +377,11 @@ func TestHotlistRecentListsPendingPartitionsOfEachRing(t *testing.T) {
 	ring := func(queue, group string) store.HotlistRing {
 		return store.HotlistRing{Tenant: store.DefaultTenant(), Queue: queue, Group: group}
 	}
-	row := func(ring int, id uuid.UUID, name string) store.HotlistRow {
-		return store.HotlistRow{Ring: ring, PartitionRef: store.PartitionRef{ID: id, Name: name}}
+	row := func(ring int, id uuid.UUID, name string) recentPartition {
+		return recentPartition{Ring: ring, PartitionRef: store.PartitionRef{ID: id, Name: name}}
 	}
 	const within = 20 * time.Second
-	require.Equal(t, map[store.HotlistRow]bool{
+	require.Equal(t, map[recentPartition]bool{
 		row(1, fresh, "fresh"): true, row(1, leased, "leased"): true,
 		row(2, fresh, "fresh"): true, row(2, leased, "leased"): true, row(2, drained, "drained"): true,
 		row(3, other, "fresh"): true,
@@ -401,14 +397,15 @@ func TestHotlistWatchReportsChangesWithoutHints(t *testing.T) {
 	b := setupPop(t)
 	b.start(b.lay("q", "drained", laid{0, 1, hour, nil}), "g", 0)
 	old := b.lay("q", "old", laid{0, 1, hour, nil})
-	b.lay("q", "unchecked", laid{0, 1, hour, nil})
+	b.lay("q", "unwritten", laid{0, 1, hour, nil})
 	b.registered("q", "g")
 	b.option("q", "delayed_processing", 7)
 	b.option("q", "window_buffer", 9)
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour'`)
+	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour' WHERE name = 'unwritten'`)
+	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() WHERE name <> 'unwritten'`)
 	watch := func() store.HotlistSight {
 		rings := []store.HotlistRing{{Tenant: store.DefaultTenant(), Queue: "none", Group: "g"}, {Tenant: store.DefaultTenant(), Queue: "q", Group: "g"}}
-		sights, err := b.store.HotlistWatch(t.Context(), rings, [][]string{{"unchecked"}, {"drained", "old", "missing"}}, time.Minute, 10)
+		sights, err := b.store.HotlistWatch(t.Context(), rings, nil, time.Minute, 10, 0)
 		require.NoError(t, err)
 		require.Zero(t, sights[0])
 		sights[1].Age = sights[1].Age.Round(hour)

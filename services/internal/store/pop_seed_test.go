@@ -73,7 +73,7 @@ func TestFirstContactsContinueWhileAPageIsSeeded(t *testing.T) {
 	b.subscribePaged()
 	b.queued(segment("q", "first", 1))
 	b.queued(segment("q", "last", 2))
-	listed, err := b.store.HotlistReseed(t.Context(), store.DefaultTenant(), "q", "g", uuid.Nil, 100)
+	listed, err := b.hotlistReseed(t.Context(), store.DefaultTenant(), "q", "g", uuid.Nil, 100)
 	require.NoError(t, err)
 	require.Len(t, listed, 2, "only partitions that have something for the group")
 

@@ -84,10 +84,10 @@ func TestSegmentAtFindsOnlyContainingSegment(t *testing.T) {
 func TestDuplicateSegmentIsNotWrittenAndDisturbsNoOther(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`SELECT queen.configure_queue_v1('q', '{"dedupWindowSeconds": 0}')`)
+	b.exec(`SELECT queen.configure_queue_v3('q', '{"dedupWindowSeconds": 0}', '00000000-0000-0000-0000-000000000001', '{dedupWindowSeconds}')`)
 	b.queued(segment("q", "p", 1, 2))
 	b.queued(segment("q", "p", 2, 3)) // 2 is stored twice while the window is off
-	b.exec(`SELECT queen.configure_queue_v1('q', '{}')`)
+	b.exec(`SELECT queen.configure_queue_v3('q', '{}', '00000000-0000-0000-0000-000000000001', '{dedupWindowSeconds}')`)
 
 	v := b.push(segment("q", "other", 2), segment("q", "p", 9, 3, 2, 8, 1), segment("q", "more", 1))
 	require.Equal(t, store.PushQueued, v[0].Status, "another partition is another window")
@@ -115,7 +115,7 @@ func TestDedupWindow(t *testing.T) {
 	}
 	b := setup(t)
 	for name, c := range cases {
-		b.exec(`SELECT queen.configure_queue_v1($1, jsonb_build_object('dedupWindowSeconds', $2::int))`, name, c.window)
+		b.exec(`SELECT queen.configure_queue_v3($1, jsonb_build_object('dedupWindowSeconds', $2::int), '00000000-0000-0000-0000-000000000001', '{dedupWindowSeconds}')`, name, c.window)
 		first := b.queued(segment(name, "p", 7))
 		b.exec(`UPDATE queen.log_txns SET created_at = now() - $2::text::interval WHERE partition_id = $1`, first.PartitionID, c.age)
 		require.Equal(t, c.want, b.push(segment(name, "p", 7))[0].Status, name)

@@ -115,27 +115,6 @@ func (s *Store) RedriveRead(ctx context.Context, f RedriveFilter, messages [][]u
 	return out, err
 }
 
-// RedriveSegment holds the replayed messages of one partition.
-type RedriveSegment struct {
-	Partition    string
-	Count        int
-	Hashes, Blob []byte
-}
-
-// RedriveMove stores segments in distinct partitions of f.ToQueue and deletes the dead letters ids,
-// in one transaction (log_redrive_move_v1). It returns false, and stores nothing, if another call
-// has replayed or deleted one of them.
-func (s *Store) RedriveMove(ctx context.Context, f RedriveFilter, segments []RedriveSegment, ids []uuid.UUID) (moved bool, err error) {
-	n := len(segments)
-	partitions, counts, hashes, blobs := make([]string, n), make([]int, n), make([][]byte, n), make([][]byte, n)
-	for i, g := range segments {
-		partitions[i], counts[i], hashes[i], blobs[i] = g.Partition, g.Count, g.Hashes, g.Blob
-	}
-	err = s.of(f.Tenant).confirmed().scanOne(ctx, "redrive dead letters", `SELECT queen.log_redrive_move_v1($1, $2, $3, $4, $5, $6, $7)`,
-		[]any{f.Tenant, f.ToQueue, partitions, counts, hashes, blobs, ids}, &moved)
-	return moved, err
-}
-
 // RedriveDrop deletes up to rows matching dead letters whose message is already in f.ToQueue, and
 // returns their number (log_redrive_drop_v1).
 func (s *Store) RedriveDrop(ctx context.Context, f RedriveFilter, rows int) (n int64, err error) {

@@ -18,7 +18,7 @@ func TestMaintenanceLeavesASuspendedTenantAlone(t *testing.T) {
 	b.configure("q", `{"retentionEnabled":true,"retentionSeconds":60,"maxWaitTimeSeconds":60}`, false)
 	b.fill("q", "p", 1, 72*time.Hour)
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, created_at, last_write_at, last_offset) SELECT id, 'idle', '2000-01-01', '2000-01-01', 5 FROM queen.queues`)
-	const due = `SELECT (SELECT count(*) FROM queen.log_retention_plan_v1()) + num_nonnulls(queen.log_next_eviction_v1())`
+	const due = `SELECT (SELECT count(*) FROM queen.log_retention_plan_v2()) + num_nonnulls(queen.log_next_eviction_v1())`
 
 	for _, step := range []string{
 		`queen.log_retention_step_v1(id, now(), NULL, 10) ->> 'deleted'`,

@@ -14,18 +14,18 @@ import (
 
 func (b *bench) partitionState(queue, partition string, known uuid.UUID, window int) store.LaneState {
 	b.t.Helper()
-	l, ok, err := b.store.Lane(b.t.Context(), store.DefaultTenant(), queue, partition, 5, known, window)
+	states, err := b.store.DedupStates(b.t.Context(), []store.DedupQuery{{Tenant: store.DefaultTenant(), Queue: queue, Partition: partition, Known: known, Window: window}}, 5, 0)
 	require.NoError(b.t, err)
-	require.True(b.t, ok)
-	return l
+	require.NotNil(b.t, states[0])
+	return states[0].LaneState
 }
 
 func TestLookupOfUnknownPartition(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	_, ok, err := b.store.Lane(t.Context(), store.DefaultTenant(), "q", "p", 5, uuid.Nil, 0)
+	states, err := b.store.DedupStates(t.Context(), []store.DedupQuery{{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}}, 5, 0)
 	require.NoError(t, err)
-	require.False(t, ok, "an unknown queue")
+	require.Nil(t, states[0], "an unknown queue")
 	b.configure("q", `{"dedupWindowSeconds": 60}`, false)
 	require.Equal(t, store.LaneState{Window: 60, Last: -1, Start: store.NoStart}, b.partitionState("q", "p", uuid.Nil, 0), "an unknown partition")
 	b.configure("off", `{"dedupWindowSeconds": 0}`, false)
@@ -52,10 +52,6 @@ func TestDedupStatesKeepTheOrderOfTheQueries(t *testing.T) {
 		{LaneState: store.LaneState{Window: 60, Last: -1, Start: store.NoStart}},
 		{LaneState: store.LaneState{Window: 60, PartitionID: first, Last: 0, Start: store.NoStart}},
 	}, states)
-
-	var last, start int64
-	b.one([]any{&last, &start}, `SELECT r_last, r_start FROM queen.log_lane_v1($1, 'q', 'b', 5)`, tenant)
-	require.Equal(t, []int64{1, 0}, []int64{last, start}, "the function that released brokers call")
 }
 
 func TestDedupStatesIncludeFewMissingRows(t *testing.T) {
@@ -207,7 +203,7 @@ func TestDedupReadsNeverScanTheSidecar(t *testing.T) {
 	pid := b.queued(segment("q", "p", 1)).PartitionID
 	plans := plansOf(t, b, func(ctx context.Context, conn *pgx.Conn) error {
 		for _, call := range []string{
-			`SELECT * FROM queen.log_lane_v1('00000000-0000-0000-0000-000000000001', 'q', 'p', 5)`,
+			`SELECT * FROM queen.log_dedup_states_v1('{00000000-0000-0000-0000-000000000001}', '{q}', '{p}', 5, '{NULL}', '{NULL}')`,
 			`SELECT * FROM queen.log_sidecar_page_v1('` + pid.String() + `', -1, 10)`,
 			`SELECT * FROM queen.log_sidecar_rows_v1('` + pid.String() + `', '{0,5}')`,
 		} {

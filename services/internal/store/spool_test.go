@@ -10,26 +10,25 @@ import (
 	"github.com/queenmq/queen/services/internal/store"
 )
 
-func spooled(partition, id string) store.PushSegment {
+func spooled(partition, id string, fences ...int64) store.PushSegment {
 	return store.PushSegment{
 		Tenant: store.DefaultTenant(), Queue: "q", Partition: partition, Count: 1, Hashes: bytes.Repeat([]byte(id), 16), Blob: []byte("blob"),
-		Verified: store.VerifiedNone,
+		Verified: store.VerifiedNone, Fences: fences,
 	}
 }
 
 func TestRevokedFenceRejectsOnlyItsPushes(t *testing.T) {
 	t.Parallel()
 	s, ctx := setup(t).store, t.Context()
-	_, err := s.PushFenced(ctx, 1, []store.PushSegment{spooled("p", "a")}, store.WaitForLocks)
+	_, err := s.PushBundle(ctx, []store.PushSegment{spooled("p", "a", 1)}, store.WaitForLocks)
 	require.NoError(t, err)
 	require.NoError(t, s.RevokeFence(ctx, 1))
-	_, err = s.PushFenced(ctx, 1, []store.PushSegment{spooled("p", "b")}, store.WaitForLocks)
+	_, err = s.PushBundle(ctx, []store.PushSegment{spooled("p", "b", 1)}, store.WaitForLocks)
 	require.ErrorContains(t, err, "abandoned")
-	forwarded := spooled("other", "b")
-	forwarded.Fences = []int64{3, 1}
+	forwarded := spooled("other", "b", 3, 1)
 	_, err = s.PushBundle(ctx, []store.PushSegment{spooled("p", "b"), forwarded}, store.WaitForLocks)
 	require.ErrorContains(t, err, "abandoned")
-	got, err := s.PushFenced(ctx, 2, []store.PushSegment{spooled("p", "b")}, store.WaitForLocks)
+	got, err := s.PushBundle(ctx, []store.PushSegment{spooled("p", "b", 2)}, store.WaitForLocks)
 	require.NoError(t, err)
 	require.Equal(t, store.PushQueued, got[0].Status)
 	require.EqualValues(t, 1, got[0].BaseOffset)

@@ -107,7 +107,7 @@ func TestReadersShowRefreshedStatistics(t *testing.T) {
 		}
 		return names, first
 	}
-	require.Equal(t, -1.0, read(b.store.StatsOverview(t.Context(), store.DefaultTenant()))["statsAge"], "never reconciled")
+	require.Equal(t, -1.0, read(b.statsOverview(t.Context(), store.DefaultTenant()))["statsAge"], "never reconciled")
 
 	b.insertStatsFixture("n.t")
 	b.configure("m", `{"namespace": "n", "task": "u"}`, false)
@@ -140,11 +140,11 @@ func TestReadersShowRefreshedStatistics(t *testing.T) {
 	require.Equal(t, map[string]any{"tasks": []any{group("task", "t", 1, 2, 9, 6), group("task", "u", 1, 0, 0, 0)}}, read(b.store.Tasks(t.Context(), store.DefaultTenant())))
 	require.Equal(t, map[string]any{"namespaces": []any{}}, read(b.store.Namespaces(t.Context(), uuid.New())))
 
-	out := read(b.store.StatsOverview(t.Context(), store.DefaultTenant()))
+	out := read(b.statsOverview(t.Context(), store.DefaultTenant()))
 	require.Equal(t, []any{2.0, 2.0, 1.0, 2.0}, []any{out["queues"], out["partitions"], out["namespaces"], out["tasks"]})
 	require.Equal(t, map[string]any{"total": 9.0, "pending": 6.0, "processing": 2.0, "completed": 2.0, "failed": nil, "deadLetter": 1.0}, out["messages"])
 	require.Equal(t, map[string]any{"avg": 6.0, "median": 6.0, "min": 6.0, "max": 6.0}, out["lag"].(map[string]any)["offset"])
 	require.InDelta(t, 0, out["statsAge"], 60)
 	requireMillis(t, out["timestamp"])
-	require.Equal(t, 0.0, read(b.store.StatsOverview(t.Context(), uuid.New()))["queues"], "of another tenant")
+	require.Equal(t, 0.0, read(b.statsOverview(t.Context(), uuid.New()))["queues"], "of another tenant")
 }

@@ -191,7 +191,7 @@ func TestRatesCountFromTheLastRefresh(t *testing.T) {
 	b.cursorAt(pid, group, 0)
 	rates := func() (in, out float64) {
 		b.refresh()
-		doc, err := b.store.StatsOverview(t.Context(), store.DefaultTenant())
+		doc, err := b.statsOverview(t.Context(), store.DefaultTenant())
 		require.NoError(t, err)
 		per := object(t, doc)["throughput"].(map[string]any)
 		return per["ingestedPerSecond"].(float64), per["processedPerSecond"].(float64)

@@ -14,7 +14,7 @@ func TestWhichSweeperStepsCommitSynchronously(t *testing.T) {
 	b := setup(t)
 	const shards = `ARRAY(SELECT g::smallint FROM generate_series(0, 63) AS g)`
 	for call, want := range map[string]string{
-		`SELECT count(*) FROM queen.log_timers_claim_v1(` + shards + `)`:                        "off",
+		`SELECT count(*) FROM queen.log_timers_claim_v2(` + shards + `)`:                        "off",
 		`SELECT queen.log_timers_fail_v1('{}', '{}', '{}', '{}')`:                               "off",
 		`SELECT queen.kv_expire_step_v1(` + shards + `)`:                                        "off",
 		`SELECT queen.kv_usage_step_v1(` + shards + `)`:                                         "off",

@@ -44,7 +44,7 @@ func (b *bench) inside(statement string, fn func()) {
 	}))
 }
 
-const claimAll = `SELECT count(*) FROM queen.log_timers_claim_v1(ARRAY(SELECT g::smallint FROM generate_series(0, 63) AS g), NULL, 60000, 1000)`
+const claimAll = `SELECT count(*) FROM queen.log_timers_claim_v2(ARRAY(SELECT g::smallint FROM generate_series(0, 63) AS g), NULL, 60000, 1000)`
 
 // A claim skips timers that another claim or a request has locked.
 func TestTimersClaimSkipsLockedRows(t *testing.T) {
@@ -73,7 +73,7 @@ func TestTimersConcurrentClaimsAreDisjoint(t *testing.T) {
 		b := setup(t)
 		b.backlog(3000)
 		b.spread(500)
-		claim := fmt.Sprintf(`CREATE TABLE queen.claim_%%d AS SELECT r_timer_key AS key FROM queen.log_timers_claim_v1(
+		claim := fmt.Sprintf(`CREATE TABLE queen.claim_%%d AS SELECT r_timer_key AS key FROM queen.log_timers_claim_v2(
 			ARRAY(SELECT g::smallint FROM generate_series(0, 63) AS g), NULL, 60000, 200, NULLIF(%d, 0))`, perTenant)
 		b.inside(fmt.Sprintf(claim, 0), func() {
 			b.inside(fmt.Sprintf(claim, 1), func() {

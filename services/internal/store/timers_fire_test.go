@@ -120,7 +120,6 @@ func TestTimersClaim(t *testing.T) {
 	none, err := b.store.TimersClaim(t.Context(), store.TimerClaim{Lease: time.Second, Rows: 10})
 	require.NoError(t, err)
 	require.Empty(t, none, "no shards")
-	require.EqualValues(t, 13, b.count(`SELECT array_length(string_to_array(pg_get_function_result(oid), ','), 1) FROM pg_proc WHERE proname = 'log_timers_claim_v1'`))
 }
 
 // This checks how a claim's rows are divided among shards and tenants.

@@ -30,7 +30,7 @@ func BenchmarkParsePush100x256(b *testing.B) {
 	b.ReportAllocs()
 	b.SetBytes(int64(len(body)))
 	for b.Loop() {
-		if _, err := wire.ParsePush(body); err != nil {
+		if _, _, err := wire.ReadPush(body); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -44,7 +44,7 @@ func BenchmarkParsePush100x256WithHeaders(b *testing.B) {
 	text := []byte(body)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := wire.ParsePush(text); err != nil {
+		if _, _, err := wire.ReadPush(text); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -75,7 +75,7 @@ func BenchmarkParseAckBatch100(b *testing.B) {
 	b.ReportAllocs()
 	b.SetBytes(int64(len(body)))
 	for b.Loop() {
-		if _, err := wire.ParseAckBatch(body); err != nil {
+		if _, _, err := wire.ReadAckBatch(body); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -86,7 +86,7 @@ func BenchmarkParseTransaction100(b *testing.B) {
 	b.ReportAllocs()
 	b.SetBytes(int64(len(body)))
 	for b.Loop() {
-		if _, err := wire.ParseTransaction(body); err != nil {
+		if _, _, err := wire.ReadTransaction(body); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -125,10 +125,10 @@ func TestParsingAllocatesOneStringPerItem(t *testing.T) {
 		}
 		return (count(300) - count(100)) / 200
 	}
-	require.Less(t, perItem(func(b []byte) error { _, err := wire.ParsePush(b); return err }, pushBody), 1.1)
-	require.Less(t, perItem(func(b []byte) error { _, err := wire.ParseAckBatch(b); return err }, ackBody), 1.1)
+	require.Less(t, perItem(func(b []byte) error { _, _, err := wire.ReadPush(b); return err }, pushBody), 1.1)
+	require.Less(t, perItem(func(b []byte) error { _, _, err := wire.ReadAckBatch(b); return err }, ackBody), 1.1)
 	// Each item is two operations, and each operation also allocates its type.
-	require.Less(t, perItem(func(b []byte) error { _, err := wire.ParseTransaction(b); return err }, txBody), 4.1)
+	require.Less(t, perItem(func(b []byte) error { _, _, err := wire.ReadTransaction(b); return err }, txBody), 4.1)
 }
 
 func TestRenderingAllocatesNothing(t *testing.T) {

@@ -29,7 +29,7 @@ func TestParseChanged(t *testing.T) {
 		},
 		`{"entries":[{"queue":"a","after":"\u0000"}]}`: {{Queue: "a", After: &none, Limit: 1000}},
 	} {
-		got, err := wire.ParseChanged([]byte(body))
+		got, _, err := wire.ReadChanged([]byte(body))
 		require.NoError(t, err, body)
 		for i := range got {
 			if got[i].Since != nil {
@@ -46,7 +46,7 @@ func TestParseChangedErrors(t *testing.T) {
 	many := func(n int) string {
 		return `{"entries":[` + strings.TrimSuffix(strings.Repeat(`{"queue":"q"},`, n), ",") + `]}`
 	}
-	_, err := wire.ParseChanged([]byte(many(wire.ChangedEntriesMax)))
+	_, _, err := wire.ReadChanged([]byte(many(wire.ChangedEntriesMax)))
 	require.NoError(t, err)
 	for body, text := range map[string]string{
 		many(wire.ChangedEntriesMax + 1):                                          "bad body: entries: at most 64 are allowed",
@@ -66,7 +66,7 @@ func TestParseChangedErrors(t *testing.T) {
 		``:                 "bad body: empty",
 		`{"entries":[]} x`: "bad body: 1 bytes follow the JSON object",
 	} {
-		_, err := wire.ParseChanged([]byte(body))
+		_, _, err := wire.ReadChanged([]byte(body))
 		require.ErrorContains(t, err, text, body)
 	}
 }

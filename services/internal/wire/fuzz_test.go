@@ -43,7 +43,7 @@ func FuzzParsePush(f *testing.F) {
 		f.Add([]byte(body))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		items, err := wire.ParsePush(body)
+		items, _, err := wire.ReadPush(body)
 		if err != nil {
 			var bad *wire.Error
 			require.ErrorAs(t, err, &bad)
@@ -71,7 +71,7 @@ func FuzzParseTransaction(f *testing.F) {
 	f.Add([]byte(`{"operations":[{"type":"kv"}],"timers":{}}`))
 	f.Add([]byte(`{"operations":[{"type":"push","items":[{"queue":"q","data":[1]}]},{"type":"ack","transactionId":"t"}],"requiredLeases":["l"]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		req, err := wire.ParseTransaction(body)
+		req, _, err := wire.ReadTransaction(body)
 		if err != nil {
 			requireBad(t, err, string(body))
 			return
@@ -130,8 +130,8 @@ func FuzzAppendRiderResults(f *testing.F) {
 func FuzzParseAck(f *testing.F) {
 	f.Add([]byte(`{"acknowledgments":[{"transactionId":"t","error":"\ud800"}],"consumerGroup":"g"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		for _, parse := range []func([]byte) (wire.AckRequest, error){wire.ParseAck, wire.ParseAckBatch} {
-			req, err := parse(body)
+		for _, parse := range []func([]byte) (wire.AckRequest, wire.Warnings, error){wire.ReadAck, wire.ReadAckBatch} {
+			req, _, err := parse(body)
 			if err != nil {
 				requireBad(t, err, string(body))
 				continue
@@ -147,7 +147,7 @@ func FuzzParseAck(f *testing.F) {
 func FuzzParseConfigure(f *testing.F) {
 	f.Add([]byte(`{"queue":"q","namespace":"n","options":{"leaseTime":1}}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		req, err := wire.ParseConfigure(body)
+		req, _, err := wire.ReadConfigure(body)
 		if err != nil {
 			requireBad(t, err, string(body))
 			return
@@ -163,7 +163,8 @@ func FuzzPopQuery(f *testing.F) {
 		if err != nil {
 			return
 		}
-		q, err := wire.ParsePopQuery(values, defaults())
+		pop, err := wire.ReadPop(values, defaults())
+		q := pop.Query
 		if err != nil {
 			requireBad(t, err, query)
 			return
@@ -177,5 +178,9 @@ func FuzzPopQuery(f *testing.F) {
 func FuzzParseExtend(f *testing.F) {
 	f.Add([]byte(`{"seconds":5}`))
 	f.Add([]byte(`{"seconds":1e400,"x":[{}]} `))
-	f.Fuzz(func(t *testing.T, body []byte) { require.Positive(t, wire.ParseExtend(body)) })
+	f.Fuzz(func(t *testing.T, body []byte) {
+		if seconds, _, err := wire.ReadExtend(body); err == nil {
+			require.Positive(t, seconds)
+		}
+	})
 }

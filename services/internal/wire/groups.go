@@ -67,14 +67,10 @@ var subscriptionNames = NewNames(subscriptionTimestamp).Unsupported(KindQueue, s
 
 // ReadSubscription returns the timestamp in the body of a subscription update.
 func ReadSubscription(body []byte) (time.Time, Warnings, error) {
-	at, _, f := readSubscription(body)
-	return at, f.Warnings(), f.err
-}
-
-func readSubscription(body []byte) (at time.Time, text string, f *Fields) {
-	f = ReadObject(body, subscriptionNames)
-	if at, text = f.instant(subscriptionTimestamp); text == "" {
+	f := ReadObject(body, subscriptionNames)
+	at, text := f.instant(subscriptionTimestamp)
+	if text == "" {
 		f.Fail(badBody("missing field `subscriptionTimestamp`: an RFC 3339 instant is needed"))
 	}
-	return at, text, f
+	return at, f.Warnings(), f.err
 }

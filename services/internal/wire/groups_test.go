@@ -2,6 +2,7 @@ package wire_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -20,7 +21,7 @@ func TestSeekBodies(t *testing.T) {
 		`{"timestamp":"2026-01-01T00:00:00Z"}`: {Timestamp: "2026-01-01T00:00:00Z"},
 		`{"timestamp":null,"to_end":"true"}`:   {ToEnd: true},
 	} {
-		got, err := wire.ParseSeek([]byte(body))
+		got, _, err := wire.ReadSeek([]byte(body))
 		require.NoError(t, err, body)
 		require.Equal(t, want, got, body)
 		err = got.Check()
@@ -35,18 +36,18 @@ func TestSeekBodies(t *testing.T) {
 		`{"other":{"toEnd":true}}`:    `bad body: unknown member "other"; the known ones are toEnd, timestamp, toStart, offset`,
 		`{} {}`:                       "bad body: 2 bytes follow the JSON object",
 	} {
-		_, err := wire.ParseSeek([]byte(body))
+		_, _, err := wire.ReadSeek([]byte(body))
 		require.EqualError(t, err, text, body)
 	}
 }
 
 func TestSubscriptionBodies(t *testing.T) {
 	t.Parallel()
-	_, err := wire.ParseSubscription([]byte(`{"queue":"q","subscriptionTimestamp":"2026-01-01"}`))
+	_, _, err := wire.ReadSubscription([]byte(`{"queue":"q","subscriptionTimestamp":"2026-01-01"}`))
 	require.ErrorContains(t, err, "all queues of the group")
-	at, err := wire.ParseSubscription([]byte(`{"subscriptionTimestamp":"2026-01-01"}`))
+	at, _, err := wire.ReadSubscription([]byte(`{"subscriptionTimestamp":"2026-01-01"}`))
 	require.NoError(t, err)
-	require.Equal(t, "2026-01-01", at)
+	require.Equal(t, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), at)
 	for body, text := range map[string]string{
 		`{}`:                             "bad body: missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
 		`{"subscriptionTimestamp":null}`: "bad body: missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
@@ -54,7 +55,7 @@ func TestSubscriptionBodies(t *testing.T) {
 		`{"subscriptionTimestamp":"a"}]`: "bad body: 1 bytes follow the JSON object",
 		``:                               "bad body: empty; a JSON object is needed",
 	} {
-		_, err := wire.ParseSubscription([]byte(body))
+		_, _, err := wire.ReadSubscription([]byte(body))
 		require.EqualError(t, err, text, body)
 	}
 }

@@ -19,7 +19,7 @@ func TestParseNotify(t *testing.T) {
 		`{"queue":"` + strings.Repeat("q", 255) + `"}`: {Queue: strings.Repeat("q", 255)},
 		`{"queue":"q","partition":""}`:                 {Queue: "q"},
 	} {
-		got, err := wire.ParseNotify([]byte(body))
+		got, _, err := wire.ReadNotify([]byte(body))
 		require.NoError(t, err, body)
 		require.Equal(t, want, got, body)
 	}
@@ -27,7 +27,7 @@ func TestParseNotify(t *testing.T) {
 		``, `[]`, `{}`, `{"queue":""}`, `{"queue":null}`, `{"queue":1}`, `{"queue":"q","queue":"r"}`, `{"queue":"q"`,
 		`{"queue":"q\u0000"}`, `{"queue":"` + strings.Repeat("q", 256) + `"}`, `{"queue":"q","partition":true}`,
 	} {
-		_, err := wire.ParseNotify([]byte(body))
+		_, _, err := wire.ReadNotify([]byte(body))
 		var we *wire.Error
 		require.ErrorAs(t, err, &we, body)
 		require.Equal(t, 400, we.Status, body)
@@ -36,10 +36,10 @@ func TestParseNotify(t *testing.T) {
 
 func TestParseEnabled(t *testing.T) {
 	t.Parallel()
-	enabled, err := wire.ParseEnabled([]byte(`{"enabled":true}`))
+	enabled, _, err := wire.ReadEnabled([]byte(`{"enabled":true}`))
 	require.NoError(t, err)
 	require.True(t, enabled)
-	_, err = wire.ParseEnabled([]byte(`{}`))
+	_, _, err = wire.ReadEnabled([]byte(`{}`))
 	require.ErrorContains(t, err, "enabled (boolean) is required")
 }
 

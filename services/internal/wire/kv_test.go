@@ -18,13 +18,13 @@ func TestSingleKeyBodyIsPassedOn(t *testing.T) {
 		`{"expect":7,"ttlSeconds":1.5,"required":false,"value":null}`: `,"value":null,"ttlSeconds":1.5,"expect":7,"required":false`,
 		`{"Value":"7","ttl_seconds":"60","REQUIRED":"True"}`:          `,"value":"7","ttlSeconds":60,"required":true`,
 	} {
-		put, err := wire.ParseKVPut([]byte(body))
+		put, _, err := wire.ReadKVPut([]byte(body))
 		require.NoError(t, err, body)
 		require.Equal(t, want, string(put))
 		ops := wire.AppendKVOperation(nil, "put", "n", `a"/é`, put)
 		require.JSONEq(t, `[{"op":"put","ns":"n","key":"a\"/é"`+want+`}]`, string(ops))
 	}
-	remove, err := wire.ParseKVDelete([]byte(`{"required":false,"Expect":"7"}`))
+	remove, _, err := wire.ReadKVDelete([]byte(`{"required":false,"Expect":"7"}`))
 	require.NoError(t, err)
 	require.Equal(t, `,"expect":7,"required":false`, string(remove))
 }
@@ -37,18 +37,18 @@ func TestInvalidSingleKeyBodyIsRejected(t *testing.T) {
 		`{"op":"put"}`:            "field `op` is in the path", `{"ns":1}`: "field `ns`", `{"namespace":null}`: "field `namespace`", `{"\u006bey":1}`: "field `key`",
 		`{"value":` + strings.Repeat("[", 513) + strings.Repeat("]", 513) + `}`: "nested deeper than 512 levels",
 	} {
-		_, err := wire.ParseKVPut([]byte(body))
+		_, _, err := wire.ReadKVPut([]byte(body))
 		require.ErrorContains(t, err, text, body)
 		if !strings.Contains(body, `"value"`) {
-			_, err = wire.ParseKVDelete([]byte(body))
+			_, _, err = wire.ReadKVDelete([]byte(body))
 			require.ErrorContains(t, err, text, body)
 		}
 	}
 	for _, nothing := range []string{``, `null`, ` null `} {
-		members, err := wire.ParseKVDelete([]byte(nothing))
+		members, _, err := wire.ReadKVDelete([]byte(nothing))
 		require.NoError(t, err)
 		require.Empty(t, members)
-		_, err = wire.ParseKVPut([]byte(nothing))
+		_, _, err = wire.ReadKVPut([]byte(nothing))
 		require.Error(t, err)
 	}
 }
@@ -64,7 +64,7 @@ func TestListingOfKeys(t *testing.T) {
 		`{"limit":0}`: {Limit: 1}, `{"limit":-1e99}`: {Limit: 1}, `{"limit":1000}`: {Limit: 1000}, `{"limit":1001}`: {Limit: 1000},
 		`{"limit":1e999}`: {Limit: 1000}, `{"limit":2.0}`: {Limit: 2}, `{"Limit":"7","keys_only":"true"}`: {Limit: 7, KeysOnly: true},
 	} {
-		got, err := wire.ParseKVPage([]byte(body))
+		got, _, err := wire.ReadKVPage([]byte(body))
 		require.NoError(t, err, body)
 		require.Equal(t, want, got, body)
 	}
@@ -74,7 +74,7 @@ func TestListingOfKeys(t *testing.T) {
 		`{"after":"\ud800"}`: "after: holds an unpaired surrogate", `{"after":[]}`: "after: a string is allowed",
 		`{"limit":1,"limit":1}`: "given twice", `[]`: "an object is allowed", `{} 1`: "bytes follow", ``: "empty",
 	} {
-		_, err := wire.ParseKVPage([]byte(body))
+		_, _, err := wire.ReadKVPage([]byte(body))
 		require.ErrorContains(t, err, text, body)
 	}
 }
@@ -99,7 +99,7 @@ func TestChangesOfSwitches(t *testing.T) {
 		`{"timersFire":false} `:    {TimersFire: &off},
 		`{"kv":false,"timersSchedule":true,"timersFire":true}`: {KV: &off, TimersSchedule: &on, TimersFire: &on},
 	} {
-		got, err := wire.ParseSwitchChange([]byte(body))
+		got, _, err := wire.ReadSwitchChange([]byte(body))
 		require.NoError(t, err, body)
 		require.Equal(t, want, got, body)
 	}
@@ -107,7 +107,7 @@ func TestChangesOfSwitches(t *testing.T) {
 		`{}`: "none of kv, timersSchedule and timersFire is given", `{"kv":1}`: "kv: a boolean is allowed here, got a number",
 		`{"kv":null}`: "got null", `{"kv":true,"kv":true}`: "given twice", `{"kv":true}}`: "bytes follow", `[]`: "an object is allowed", ``: "empty",
 	} {
-		_, err := wire.ParseSwitchChange([]byte(body))
+		_, _, err := wire.ReadSwitchChange([]byte(body))
 		require.ErrorContains(t, err, text, body)
 	}
 }

@@ -32,7 +32,7 @@ func TestOperationsGetTheirDocumentedForm(t *testing.T) {
 			require.NoError(t, err, body)
 			require.Equal(t, want, string(ops.Array))
 		}
-		req, err := wire.ParseTransaction([]byte(`{"timers":[ ],"kv": ` + array + `}`))
+		req, _, err := wire.ReadTransaction([]byte(`{"timers":[ ],"kv": ` + array + `}`))
 		require.NoError(t, err, sent)
 		require.Equal(t, wire.TxRequest{KV: []byte(want)}, req)
 	}

@@ -12,16 +12,17 @@ import (
 
 func TestOperationsAreFoundInBothForms(t *testing.T) {
 	t.Parallel()
+	deepest := `[{"op":"put","value":` + strings.Repeat(`[`, 512) + strings.Repeat(`]`, 512) + `}]`
 	for body, want := range map[string]string{
-		` [ {"op":"get"} ] `:      `[ {"op":"get"} ]`,
-		`[]`:                      `[]`,
-		`{"operations":[1, "x"]}`: `[1, "x"]`,
-		`{"oper\u0061tions": []}`: `[]`,
-		`[` + strings.Repeat(`[`, 511) + strings.Repeat(`]`, 511) + `]`: `[` + strings.Repeat(`[`, 511) + strings.Repeat(`]`, 511) + `]`,
+		` [ {"op":"get"} ] `:            `[{"op":"get"}]`,
+		`[]`:                            `[]`,
+		deepest:                         deepest,
+		`{"operations":[{"op":"get"}]}`: `[{"op":"get"}]`,
+		`{"oper\u0061tions": []}`:       `[]`,
 	} {
-		ops, err := wire.ParseOperations([]byte(body))
+		ops, _, err := wire.ReadKVOperations([]byte(body))
 		require.NoError(t, err, body)
-		require.Equal(t, want, string(ops))
+		require.JSONEq(t, want, string(ops.Array))
 	}
 }
 
@@ -38,9 +39,9 @@ func TestBodiesWithoutOperationsAreRejected(t *testing.T) {
 		`[] []`:                             "bad body: 2 bytes follow",
 		`[1,]`:                              "bad body: ",
 		`{"operations":[`:                   "bad body: ",
-		strings.Repeat(`[`, 513) + strings.Repeat(`]`, 513): "bad body: nested deeper than 512 levels",
+		`[{"op":"put","value":` + strings.Repeat(`[`, 513) + strings.Repeat(`]`, 513) + `}]`: "nested deeper than 512 levels",
 	} {
-		_, err := wire.ParseOperations([]byte(body))
+		_, _, err := wire.ReadKVOperations([]byte(body))
 		var bad *wire.Error
 		require.ErrorAs(t, err, &bad, body)
 		require.Equal(t, http.StatusBadRequest, bad.Status)

@@ -19,7 +19,7 @@ func TestPushItemsAreReadAsSent(t *testing.T) {
 		{"partition":"p","transactionId":"t\u003c1","queue":"q","payload":null},
 		{"partition":null,"transactionId":"","queue":"\u0071","payload":"\ud800"},
 		{"queue":"q","payload":1e999999}]} `)
-	items, err := wire.ParsePush(body)
+	items, _, err := wire.ReadPush(body)
 	require.NoError(t, err)
 	require.Equal(t, []wire.PushItem{
 		{Queue: "q", Partition: "Default", Payload: []byte(`{"a" : 1, "a":2}`)},
@@ -34,7 +34,7 @@ func TestPushItemsAreReadAsSent(t *testing.T) {
 
 func TestAnEmptyPushIsLegal(t *testing.T) {
 	t.Parallel()
-	items, err := wire.ParsePush([]byte(`{"items":[]}`))
+	items, _, err := wire.ReadPush([]byte(`{"items":[]}`))
 	require.NoError(t, err)
 	require.Empty(t, items)
 	require.Equal(t, "[]", string(wire.AppendPushResults(nil, nil)))
@@ -118,7 +118,7 @@ func TestBadPushBodiesAreRejected(t *testing.T) {
 	for name, body := range badBodies() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			_, err := wire.ParsePush([]byte(body))
+			_, _, err := wire.ReadPush([]byte(body))
 			var bad *wire.Error
 			require.ErrorAs(t, err, &bad)
 			require.Equal(t, 400, bad.Status)
@@ -143,7 +143,7 @@ func TestErrorsStateLocationProblemAndRule(t *testing.T) {
 		"\ufeff{}":                                     "begins with a byte order mark; a JSON object is allowed",
 		"{\xff}":                                       "not valid UTF-8",
 	} {
-		_, err := wire.ParsePush([]byte(body))
+		_, _, err := wire.ReadPush([]byte(body))
 		require.EqualError(t, err, "bad body: "+want)
 	}
 }
@@ -151,14 +151,14 @@ func TestErrorsStateLocationProblemAndRule(t *testing.T) {
 // A name with escapes must not be confused with an earlier name that contains a literal backslash.
 func TestEscapesAreReadBeforeNamesAreShared(t *testing.T) {
 	t.Parallel()
-	items, err := wire.ParsePush([]byte(`{"items":[
+	items, _, err := wire.ReadPush([]byte(`{"items":[
 		{"queue":"a\\u0062","partition":"p\\u0071","payload":1},
 		{"queue":"a\u0062","partition":"p\u0071","payload":1},
 		{"queue":"ab","\u0070artition":"pq","payload":1}]}`))
 	require.NoError(t, err)
 	require.Equal(t, []string{`a\u0062`, "ab", "ab"}, []string{items[0].Queue, items[1].Queue, items[2].Queue})
 	require.Equal(t, []string{`p\u0071`, "pq", "pq"}, []string{items[0].Partition, items[1].Partition, items[2].Partition})
-	_, err = wire.ParsePush([]byte(`{"items":[{"queue":"a\\n","payload":1},{"queue":"a\n","payload":1}]}`))
+	_, _, err = wire.ReadPush([]byte(`{"items":[{"queue":"a\\n","payload":1},{"queue":"a\n","payload":1}]}`))
 	require.ErrorContains(t, err, "items[1].queue: holds a control character")
 }
 
@@ -169,10 +169,10 @@ func TestArraysAreBounded(t *testing.T) {
 		return []byte(`{"operations":[],"kv":[` + strings.Repeat("0,", n-1) + `0]}`)
 	}
 	if longtest.Enabled() {
-		_, err := wire.ParseTransaction(riders(wire.MaxElements))
+		_, _, err := wire.ReadTransaction(riders(wire.MaxElements))
 		require.NoError(t, err)
 	}
-	_, err := wire.ParseTransaction(riders(wire.MaxElements + 1))
+	_, _, err := wire.ReadTransaction(riders(wire.MaxElements + 1))
 	require.EqualError(t, err, "bad body: kv[999999]: more than 1000000 elements in one request")
 }
 
@@ -187,7 +187,7 @@ func TestNameLimitsAreExact(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			_, err := wire.ParsePush([]byte(item(fields)))
+			_, _, err := wire.ReadPush([]byte(item(fields)))
 			require.NoError(t, err)
 		})
 	}

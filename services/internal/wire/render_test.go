@@ -97,11 +97,6 @@ func TestAPopIsRendered(t *testing.T) {
 	require.True(t, json.Valid(body))
 }
 
-func TestErrorsAreRendered(t *testing.T) {
-	t.Parallel()
-	require.Equal(t, `{"error":"a\n\"b\""}`, string(wire.AppendError(nil, "a\n\"b\"")))
-}
-
 func TestStringsAreEscaped(t *testing.T) {
 	t.Parallel()
 	for s, want := range map[string]string{
@@ -112,8 +107,8 @@ func TestStringsAreEscaped(t *testing.T) {
 		"é🐝\u2028\x7f\u0085":    "\"é🐝\u2028\x7f\u0085\"",
 		"cut\xff short\xe2\x82": "\"cut\ufffd short\ufffd\ufffd\"",
 	} {
-		got := string(wire.AppendError(nil, s))
-		require.Equal(t, `{"error":`+want+`}`, got)
+		got := string(wire.AppendString(nil, s))
+		require.Equal(t, want, got)
 		require.True(t, json.Valid([]byte(got)))
 	}
 }

@@ -24,7 +24,7 @@ func TestAckStatusesAreNormalised(t *testing.T) {
 		`"retry"`: "retry", `"dlq"`: "dlq", `"failed"`: "failed",
 		`"Completed"`: "completed", `"DLQ"`: "dlq", `"OK"`: "completed",
 	} {
-		req, err := wire.ParseAck([]byte(`{"transactionId":"t","status":` + sent + `}`))
+		req, _, err := wire.ReadAck([]byte(`{"transactionId":"t","status":` + sent + `}`))
 		require.NoError(t, err)
 		require.Equal(t, want, req.Items[0].Status, sent)
 	}
@@ -35,11 +35,11 @@ func TestAckDefaults(t *testing.T) {
 	for _, body := range []string{
 		`{}`, `{"transactionId":null,"partitionId":null,"status":null,"consumerGroup":null,"leaseId":null,"error":null}`,
 	} {
-		req, err := wire.ParseAck([]byte(body))
+		req, _, err := wire.ReadAck([]byte(body))
 		require.NoError(t, err)
 		require.Equal(t, []wire.AckItem{{Status: "completed", Group: "__QUEUE_MODE__"}}, req.Items)
 	}
-	req, err := wire.ParseAck([]byte(`{"transactionId":"t","partitionId":"p","leaseId":"l","error":"a\u0000b\ud800","consumerGroup":"g","status":"failed"}`))
+	req, _, err := wire.ReadAck([]byte(`{"transactionId":"t","partitionId":"p","leaseId":"l","error":"a\u0000b\ud800","consumerGroup":"g","status":"failed"}`))
 	require.NoError(t, err)
 	require.Equal(t, wire.AckItem{
 		TransactionID: "t", PartitionID: "p", LeaseID: "l", Error: "a\uFFFDb\uFFFD", Group: "g", Status: "failed",
@@ -49,7 +49,7 @@ func TestAckDefaults(t *testing.T) {
 // An item must not inherit the fields of the previous item.
 func TestAcksOfABatchAreIndependent(t *testing.T) {
 	t.Parallel()
-	req, err := wire.ParseAckBatch([]byte(`{"acknowledgments":[
+	req, _, err := wire.ReadAckBatch([]byte(`{"acknowledgments":[
 		{"transactionId":"a","partitionId":"p\\t","leaseId":"l\\u0061","status":"failed","error":"e"},
 		{"transactionId":"b","partitionId":"p\t","leaseId":"l\u0061"},
 		{"transactionId":"c","partitionId":"p\t","leaseId":"la","status":"dlq","error":"e"},
@@ -66,19 +66,19 @@ func TestAcksOfABatchAreIndependent(t *testing.T) {
 func TestAckItemMayNameItsGroup(t *testing.T) {
 	t.Parallel()
 	const items = `{"acknowledgments":[{"transactionId":"a","consumerGroup":"own"},{"transactionId":"b"}]`
-	req, err := wire.ParseAckBatch([]byte(items + `}`))
+	req, _, err := wire.ReadAckBatch([]byte(items + `}`))
 	require.NoError(t, err)
 	require.Equal(t, "own", req.Items[0].Group)
 	require.Equal(t, "__QUEUE_MODE__", req.Items[1].Group)
 
-	req, err = wire.ParseAckBatch([]byte(items + `,"consumerGroup":"own"}`))
+	req, _, err = wire.ReadAckBatch([]byte(items + `,"consumerGroup":"own"}`))
 	require.NoError(t, err)
 	require.Equal(t, "own", req.Items[1].Group)
 
-	_, err = wire.ParseAckBatch([]byte(items + `,"consumerGroup":"g"}`))
+	_, _, err = wire.ReadAckBatch([]byte(items + `,"consumerGroup":"g"}`))
 	require.ErrorContains(t, err, `acknowledgments[0].consumerGroup: "own" contradicts`)
 
-	req, err = wire.ParseAckBatch([]byte(`{"acknowledgments":[]}`))
+	req, _, err = wire.ReadAckBatch([]byte(`{"acknowledgments":[]}`))
 	require.NoError(t, err)
 	require.Empty(t, req.Items)
 }
@@ -89,14 +89,14 @@ func TestBadAcksAreRejected(t *testing.T) {
 		``, `[]`, `null`, `{"transactionId":true}`, `{"partitionId":[]}`, `{"status":1}`, `{"leaseId":{}}`, `{"error":false}`, `{"consumerGroup":1}`,
 		`{"consumerGroup":"a\u0000"}`, `{"consumerGroup":"` + strings.Repeat("g", 1025) + `"}`, `{"transactionId":"a","transactionId":"b"}`, `{} x`,
 	} {
-		_, err := wire.ParseAck([]byte(body))
+		_, _, err := wire.ReadAck([]byte(body))
 		requireBad(t, err, body)
 	}
 	for _, body := range []string{
 		`{}`, `{"acknowledgments":null}`, `{"acknowledgments":{}}`, `{"acknowledgments":[1]}`, `{"acknowledgments":[null]}`,
 		`{"acknowledgments":[],"acknowledgments":[]}`, `{"acknowledgments":[{"status":7}]}`, `[]`,
 	} {
-		_, err := wire.ParseAckBatch([]byte(body))
+		_, _, err := wire.ReadAckBatch([]byte(body))
 		requireBad(t, err, body)
 	}
 }
@@ -110,7 +110,7 @@ func requireBad(t *testing.T, err error, body string) {
 
 func TestTransactionsAreFlattened(t *testing.T) {
 	t.Parallel()
-	req, err := wire.ParseTransaction([]byte(`{"requiredLeases":["l1",null,"l2"],"kv":[],"timers":null,"operations":[
+	req, _, err := wire.ReadTransaction([]byte(`{"requiredLeases":["l1",null,"l2"],"kv":[],"timers":null,"operations":[
 		{"items":[{"queue":"q","payload":1,"traceId":"` + traceText + `"},{"queue":"q","partition":"p","data":{"a":1}}],"type":"push"},
 		{"type":"Push","queue":"r","transactionId":"t9","payload":{}},
 		{"type":"ack","transactionId":"t1","partitionId":"x","status":"retry","leaseId":"l","error":"e","consumerGroup":"g"},
@@ -143,7 +143,7 @@ func TestRidersAreKeptVerbatim(t *testing.T) {
 		`{"timers":[{}],"operations":[{"type":"ack"}],"kv":[{},{"x":[]}]}`:    {KV: json.RawMessage(`[{},{"x":[]}]`), Timers: json.RawMessage(`[{}]`), Ops: []wire.TxOp{{Kind: wire.TxAck, Ack: wire.AckItem{Status: "completed", Group: "__QUEUE_MODE__"}}}},
 	} {
 		body := []byte(text)
-		req, err := wire.ParseTransaction(body)
+		req, _, err := wire.ReadTransaction(body)
 		require.NoError(t, err, text)
 		require.Equal(t, want, req, text)
 		require.True(t, req.HasRiders())
@@ -159,7 +159,7 @@ func TestRidersAreKeptVerbatim(t *testing.T) {
 func TestATransactionKeepsItsPayloadsAsSent(t *testing.T) {
 	t.Parallel()
 	body := []byte(`{"operations":[{"type":"push","queue":"q","data":{"k" : null}},{"type":"push","queue":"q","payload":null}]}`)
-	req, err := wire.ParseTransaction(body)
+	req, _, err := wire.ReadTransaction(body)
 	require.NoError(t, err)
 	require.Equal(t, `{"k" : null}`, string(req.Ops[0].Push.Payload))
 	require.Equal(t, `null`, string(req.Ops[1].Push.Payload))
@@ -194,7 +194,7 @@ func TestTransactionErrorsStateTheLocation(t *testing.T) {
 		start + `{"op":"cancel","type":"timer"}]}`:               `operations[1]: a "timer" operation is not allowed here; it belongs into the array "timers" at the TOP LEVEL of the request, beside "operations"`,
 		start + `{"op":"cancel","type":"timers"}]}`:              `operations[1]: a "timers" operation is not allowed here; it belongs into the array "timers" at the TOP LEVEL of the request, beside "operations"`,
 	} {
-		_, err := wire.ParseTransaction([]byte(body))
+		_, _, err := wire.ReadTransaction([]byte(body))
 		require.EqualError(t, err, "bad body: "+want)
 	}
 }
@@ -210,10 +210,10 @@ func TestBadTransactionsAreRejected(t *testing.T) {
 		`{"operations":[{"type":"ack"}],"requiredLeases":[5]}`, `{"operations":[{"type":"ack"}],"kv":{}}`,
 		`{"operations":[{"type":"ack"}],"operations":[]}`, `{"operations":[{"type":"ack","type":"ack"}]}`,
 	} {
-		_, err := wire.ParseTransaction([]byte(body))
+		_, _, err := wire.ReadTransaction([]byte(body))
 		requireBad(t, err, body)
 	}
-	_, err := wire.ParseTransaction([]byte(`{"operations":[{"type":"pop"}]}`))
+	_, _, err := wire.ReadTransaction([]byte(`{"operations":[{"type":"pop"}]}`))
 	require.EqualError(t, err, "segments transaction supports only push and ack operations")
 }
 
@@ -225,7 +225,9 @@ func TestExtensionsAreClamped(t *testing.T) {
 		`{"seconds":1e400}`: 2147483647, `{"seconds":0.4}`: 1, ` {"seconds":5} `: 5,
 		`{"seconds":5}`: 5, `{"seconds":0}`: 1, `{"seconds":-7}`: 1, `{"seconds":2.9}`: 2, `{"seconds":1e99}`: 2147483647,
 	} {
-		require.Equal(t, want, wire.ParseExtend([]byte(body)), body)
+		seconds, _, err := wire.ReadExtend([]byte(body))
+		require.NoError(t, err, body)
+		require.Equal(t, want, seconds, body)
 	}
 }
 
@@ -254,7 +256,7 @@ func TestConfigureFoldsLabelsAndOptions(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			req, err := wire.ParseConfigure([]byte(tc.body))
+			req, _, err := wire.ReadConfigure([]byte(tc.body))
 			require.NoError(t, err)
 			require.JSONEq(t, tc.options, string(req.Options))
 			require.Equal(t, tc.merge, req.Merge)
@@ -273,10 +275,10 @@ func TestBadConfigurationsAreRejected(t *testing.T) {
 		`{"queue":"q","options":{"namespace":5}}`, `{"queue":"q","namespace":5}`, `{"queue":"q","options":{"leaseTime":1,"leaseTime":2}}`,
 		`{"queue":"q","queue":"r"}`, `{"queue":"q","options":{"task":"\ud800"}}`,
 	} {
-		_, err := wire.ParseConfigure([]byte(body))
+		_, _, err := wire.ReadConfigure([]byte(body))
 		requireBad(t, err, body)
 	}
-	_, err := wire.ParseConfigure([]byte(`{"queue":"q","mode":"x"}`))
+	_, _, err := wire.ReadConfigure([]byte(`{"queue":"q","mode":"x"}`))
 	require.EqualError(t, err, `mode must be "merge" or "replace", got "x"`)
 }
 
@@ -325,7 +327,8 @@ func TestPopQueries(t *testing.T) {
 	} {
 		values, err := url.ParseQuery(query)
 		require.NoError(t, err)
-		got, err := wire.ParsePopQuery(values, defaults())
+		pop, err := wire.ReadPop(values, defaults())
+		got := pop.Query
 		require.NoError(t, err, query)
 		require.Equal(t, want, got, query)
 	}
@@ -338,7 +341,8 @@ func TestPartitionsOfAConflatingPop(t *testing.T) {
 	} {
 		values, err := url.ParseQuery(query)
 		require.NoError(t, err)
-		got, err := wire.ParsePopQuery(values, defaults())
+		pop, err := wire.ReadPop(values, defaults())
+		got := pop.Query
 		require.NoError(t, err, query)
 		require.Equal(t, want, got.ConflatedPartitions(), query)
 	}
@@ -354,7 +358,7 @@ func TestUntypablePopQueriesAreRejected(t *testing.T) {
 	} {
 		values, err := url.ParseQuery(query)
 		require.NoError(t, err)
-		_, err = wire.ParsePopQuery(values, defaults())
+		_, err = wire.ReadPop(values, defaults())
 		requireBad(t, err, query)
 	}
 	for query, want := range map[string]string{
@@ -369,7 +373,7 @@ func TestUntypablePopQueriesAreRejected(t *testing.T) {
 	} {
 		values, err := url.ParseQuery(query)
 		require.NoError(t, err)
-		_, err = wire.ParsePopQuery(values, defaults())
+		_, err = wire.ReadPop(values, defaults())
 		require.EqualError(t, err, want)
 	}
 }
@@ -381,12 +385,12 @@ func TestErrorTextsDoNotEchoAWholeRequest(t *testing.T) {
 	for _, body := range []string{
 		`{"queue":"q","mode":"` + long("é") + `"}`, `{"queue":"q","options":{"ttl":` + long("9") + `}}`, `{"queue":"q","mode":[` + long("[],") + `[]]}`,
 	} {
-		_, err := wire.ParseConfigure([]byte(body))
+		_, _, err := wire.ReadConfigure([]byte(body))
 		requireBad(t, err, body)
 		require.Less(t, len(err.Error()), 200)
 		require.True(t, utf8.ValidString(err.Error()))
 	}
-	_, err := wire.ParseTransaction([]byte(`{"operations":[{"type":"push","queue":"q","data":1,"traceId":"` + long("x") + `"}]}`))
+	_, _, err := wire.ReadTransaction([]byte(`{"operations":[{"type":"push","queue":"q","data":1,"traceId":"` + long("x") + `"}]}`))
 	require.Error(t, err)
 	require.Less(t, len(err.Error()), 200)
 }

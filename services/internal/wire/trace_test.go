@@ -30,7 +30,7 @@ func TestParseTrace(t *testing.T) {
 			Names: strings.Split(strings.Repeat("n,", wire.MaxTraceNames-1)+"n", ","),
 		},
 	} {
-		got, err := wire.ParseTrace([]byte(body))
+		got, _, err := wire.ReadTrace([]byte(body))
 		require.NoError(t, err, body)
 		require.Equal(t, want, got, body)
 	}
@@ -46,7 +46,7 @@ func TestParseTrace(t *testing.T) {
 		`{"data":1,"traceNames":"` + strings.Repeat("n", wire.MaxTraceNameBytes+1) + `"}`:        "bad body: traceNames: a name is longer than 1024 bytes",
 		`{"transactionId":"` + strings.Repeat("t", wire.MaxTransactionIDBytes+1) + `","data":1}`: "bad body: transactionId: longer than 1024 bytes",
 	} {
-		_, err := wire.ParseTrace([]byte(body))
+		_, _, err := wire.ReadTrace([]byte(body))
 		require.EqualError(t, err, want, "%.100s", body)
 	}
 }

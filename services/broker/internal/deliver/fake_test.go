@@ -187,7 +187,7 @@ func (f *fakeStore) Changes(context.Context, signal.Question) ([]signal.Change, 
 	return nil, nil
 }
 
-func (*fakeStore) HotlistWatchExcept(_ context.Context, rings []store.HotlistRing, _ []store.KnownPush, _ time.Duration, _ int, _ time.Duration) ([]store.HotlistSight, error) {
+func (*fakeStore) HotlistWatch(_ context.Context, rings []store.HotlistRing, _ []store.KnownPush, _ time.Duration, _ int, _ time.Duration) ([]store.HotlistSight, error) {
 	return slices.Repeat([]store.HotlistSight{{Registered: true}}, len(rings)), nil
 }
 

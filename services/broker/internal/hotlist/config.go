@@ -71,7 +71,7 @@ type limits struct{ page, pages, partitions int }
 // Store is the part of the store that the list reads. DB implements it.
 type Store interface {
 	HotlistRescan(ctx context.Context, r store.HotlistRing, after uuid.UUID, limit int, ahead time.Duration) ([]store.PartitionRef, store.Waits, error)
-	HotlistWatchExcept(
+	HotlistWatch(
 		ctx context.Context, rings []store.HotlistRing, known []store.KnownPush, within time.Duration, limit int, ahead time.Duration,
 	) ([]store.HotlistSight, error)
 	// PendingRings returns the positions of the rings whose rescan may list something, or whose queue has more than

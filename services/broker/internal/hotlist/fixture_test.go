@@ -261,7 +261,7 @@ func cmpOr(a, b error) error {
 	return b
 }
 
-func (f *fakeStore) HotlistWatchExcept(_ context.Context, rings []store.HotlistRing, known []store.KnownPush, within time.Duration, limit int, _ time.Duration) ([]store.HotlistSight, error) {
+func (f *fakeStore) HotlistWatch(_ context.Context, rings []store.HotlistRing, known []store.KnownPush, within time.Duration, limit int, _ time.Duration) ([]store.HotlistSight, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.watches, f.known = append(f.watches, within), known

@@ -376,7 +376,7 @@ func (d *sharedDatabase) HotlistRescan(context.Context, store.HotlistRing, uuid.
 	return d.pending(), nil, nil
 }
 
-func (d *sharedDatabase) HotlistWatchExcept(context.Context, []store.HotlistRing, []store.KnownPush, time.Duration, int, time.Duration) ([]store.HotlistSight, error) {
+func (d *sharedDatabase) HotlistWatch(context.Context, []store.HotlistRing, []store.KnownPush, time.Duration, int, time.Duration) ([]store.HotlistSight, error) {
 	return nil, nil
 }
 

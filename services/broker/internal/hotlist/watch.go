@@ -56,7 +56,7 @@ func (l *List) watch(ctx context.Context, rings []*ring, span time.Duration) err
 
 func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration) error {
 	now := l.now()
-	results, err := l.deps.Store.HotlistWatchExcept(ctx, keysOf(rings), l.Known(span), span, watchLimit, lookAhead(l.cfg.Reseed))
+	results, err := l.deps.Store.HotlistWatch(ctx, keysOf(rings), l.Known(span), span, watchLimit, lookAhead(l.cfg.Reseed))
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,4 @@
+package wire
+
+// AppendString is appendString.
+var AppendString = appendString

@@ -1,0 +1,480 @@
+-- The procedures that Queen keeps from the original Queen although no service calls them. Each is a wrapper.
+--
+-- Locks: those of the functions that they call. Seeks and deletions handle whole queues in one transaction, so they hold
+-- many locks for long.
+-- Re-applying is safe: the functions keep their signatures.
+
+-- These earlier signatures would make calls ambiguous.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID);
+DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID, UUID[], BIGINT[], TIMESTAMPTZ[]);
+DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID, UUID[], BIGINT[], TIMESTAMPTZ[], BIGINT);
+DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID, UUID[], TIMESTAMPTZ[], BIGINT);
+DROP FUNCTION IF EXISTS queen.log_ack_multi_v1(TEXT[], TEXT[], BIGINT[], TEXT[], INT[]);
+DROP FUNCTION IF EXISTS queen.log_ack_multi_v1(TEXT[], TEXT[], BIGINT[], TEXT[], INT[], BOOLEAN, BOOLEAN);
+COMMIT;
+
+-- Merges meta and blobs into one document, with each blob in base64. It removes the MIME line breaks
+-- that encode() inserts.
+CREATE OR REPLACE FUNCTION queen.log_pop_inline_v1(p_meta JSONB, p_blobs BYTEA[])
+RETURNS JSONB
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT jsonb_build_object('partitions', COALESCE(jsonb_agg(x.part ORDER BY x.part_ord), '[]'))
+    FROM (
+        SELECT n.part_ord, n.part || jsonb_build_object('segments', jsonb_agg(
+                   n.segment || jsonb_build_object('blob', replace(encode(p_blobs[n.i], 'base64'), E'\n', '')) ORDER BY n.i)) AS part
+        FROM (
+            SELECT l.ord AS part_ord, l.value - 'segments' AS part, s.value AS segment,
+                   row_number() OVER (ORDER BY l.ord, s.ord)::int AS i
+            FROM jsonb_array_elements(p_meta -> 'partitions') WITH ORDINALITY AS l (value, ord)
+            CROSS JOIN LATERAL jsonb_array_elements(l.value -> 'segments') WITH ORDINALITY AS s (value, ord)
+        ) AS n
+        GROUP BY n.part_ord, n.part
+    ) AS x
+$$;
+
+-- Claims from one partition given by name. It creates neither the queue nor the partition.
+CREATE OR REPLACE FUNCTION queen.log_pop_v1(
+    p_queue                TEXT,
+    p_partition            TEXT,
+    p_group                TEXT,
+    p_budget               INTEGER,
+    p_lease_seconds        INTEGER,
+    p_worker               TEXT,
+    p_auto_ack             BOOLEAN DEFAULT FALSE,
+    p_sub_mode             TEXT DEFAULT 'all',
+    p_sub_from             TEXT DEFAULT '',
+    p_skip_window_debounce BOOLEAN DEFAULT FALSE,
+    p_tenant               UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS TABLE (r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_blob BYTEA)
+LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET enable_memoize = off
+SET jit = off
+AS $$
+BEGIN
+    RETURN QUERY
+    SELECT c.r_base, c.r_start_idx, c.r_take, c.r_msg_count, c.r_created_at, c.r_blob
+    FROM queen.log_claim_v2(
+        (SELECT q FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue), p_group,
+        ARRAY[queen.log_partition_id_v1(p_tenant, p_queue, p_partition)], NULL, ARRAY[p_worker], ARRAY[p_budget],
+        ARRAY[queen.log_pop_max_bytes()], ARRAY[p_lease_seconds], ARRAY[p_skip_window_debounce], p_auto_ack, 1, TRUE, p_sub_mode, p_sub_from, FALSE) AS c
+    WHERE c.r_pid IS NOT NULL
+    ORDER BY c.r_base;
+END
+$$;
+
+-- Returns the pop of one partition as JSON. If messages are delivered, the partition id comes from the
+-- claim, so it is never empty. Otherwise it is looked up afterwards, under a snapshot at least as new.
+CREATE OR REPLACE FUNCTION queen.log_pop_specific_v1(
+    p_queue         TEXT,
+    p_partition     TEXT,
+    p_group         TEXT,
+    p_budget        INTEGER,
+    p_lease_seconds INTEGER,
+    p_worker        TEXT,
+    p_auto_ack      BOOLEAN,
+    p_sub_mode      TEXT,
+    p_sub_from      TEXT,
+    p_tenant        UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    v_partition JSONB;
+BEGIN
+    SELECT queen.log_pop_inline_v1(x.meta, x.blobs) -> 'partitions' -> 0 INTO v_partition
+    FROM queen.log_pop_specific_bin_v1(p_queue, p_partition, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack,
+                                       p_sub_mode, p_sub_from, p_tenant) AS x;
+    RETURN jsonb_build_object(
+        'segments', COALESCE(v_partition -> 'segments', '[]'),
+        'partitionId', COALESCE(v_partition ->> 'partitionId', queen.log_partition_id_v1(p_tenant, p_queue, p_partition)::text, ''),
+        'deliveryAttempt', COALESCE(v_partition -> 'deliveryAttempt', '1'));
+END
+$$;
+
+-- Returns log_pop_wildcard_bin_v1 as one JSON document.
+CREATE OR REPLACE FUNCTION queen.log_pop_wildcard_wire_v1(
+    p_queue          TEXT,
+    p_group          TEXT,
+    p_budget         INTEGER,
+    p_lease_seconds  INTEGER,
+    p_worker         TEXT,
+    p_auto_ack       BOOLEAN,
+    p_max_partitions INTEGER,
+    p_sub_mode       TEXT,
+    p_sub_from       TEXT,
+    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+    RETURN (SELECT queen.log_pop_inline_v1(x.meta, x.blobs) FROM queen.log_pop_wildcard_bin_v1(
+        p_queue, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from, p_tenant) AS x);
+END
+$$;
+
+-- Returns log_pop_discover_bin_v1 as one JSON document.
+CREATE OR REPLACE FUNCTION queen.log_pop_discover_wire_v1(
+    p_namespace      TEXT,
+    p_task           TEXT,
+    p_group          TEXT,
+    p_budget         INTEGER,
+    p_lease_seconds  INTEGER,
+    p_worker         TEXT,
+    p_auto_ack       BOOLEAN,
+    p_max_partitions INTEGER,
+    p_sub_mode       TEXT,
+    p_sub_from       TEXT,
+    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+    RETURN (SELECT queen.log_pop_inline_v1(x.meta, x.blobs) FROM queen.log_pop_discover_bin_v1(
+        p_namespace, p_task, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from,
+        p_tenant) AS x);
+END
+$$;
+
+-- Returns the result of log_pop_list_v3 as JSON. It ignores repeated and NULL candidates. meta and blobs
+-- are as in log_pop_pack_v1. A blob is NULL if p_known_* have its partition and creation time.
+--
+-- states has an element for each candidate that was examined: took (with lastOff), empty, or leased
+-- (with until). A candidate with offsets beyond its cursor is never reported as empty, because a
+-- concurrent autoAck pop leaves no lease behind. It is reported as leased for 250 ms instead, with
+-- locked or delayedUs. A held candidate has held; if the hold has no end, it is reported as empty, so
+-- that the broker does not try it again. Every element has unseeded while the group is not registered.
+CREATE OR REPLACE FUNCTION queen.log_pop_list_v1(
+    p_queue          TEXT,
+    p_group          TEXT,
+    p_partitions     TEXT[],
+    p_budget         INTEGER,
+    p_lease_seconds  INTEGER,
+    p_worker         TEXT,
+    p_auto_ack       BOOLEAN,
+    p_max_partitions INTEGER,
+    p_sub_mode       TEXT,
+    p_sub_from       TEXT,
+    p_skip_window    BOOLEAN DEFAULT FALSE,
+    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001',
+    p_known_pids     UUID[] DEFAULT NULL,
+    p_known_times    TIMESTAMPTZ[] DEFAULT NULL,
+    p_max_bytes      BIGINT DEFAULT NULL,
+    p_conflated_max  INTEGER DEFAULT NULL,
+    p_asked          BOOLEAN DEFAULT FALSE -- the request asks for conflation
+)
+RETURNS TABLE (meta JSONB, blobs BYTEA[], states JSONB)
+LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_generic_plan
+SET jit = off
+AS $$
+DECLARE
+    v_names TEXT[] := ARRAY(
+        SELECT u.name FROM unnest(p_partitions) WITH ORDINALITY AS u (name, ord) WHERE u.name IS NOT NULL GROUP BY u.name ORDER BY min(u.ord));
+BEGIN
+    RETURN QUERY
+    WITH claim AS MATERIALIZED (
+        SELECT * FROM queen.log_pop_list_v3(
+            p_tenant, p_queue, p_group, v_names, ARRAY[p_worker], ARRAY[p_budget],
+            ARRAY[CASE WHEN p_max_bytes > 0 THEN LEAST(p_max_bytes, 2147483647) ELSE queen.log_pop_max_bytes() END], ARRAY[p_lease_seconds],
+            ARRAY[p_skip_window], p_auto_ack, p_max_partitions, TRUE, p_sub_mode, p_sub_from, FALSE, p_conflated_max, p_asked, NULL, NULL, NULL, 0)
+    ), report AS (
+        SELECT COALESCE((SELECT c.r_report FROM claim AS c WHERE c.r_pid IS NULL), '{}') AS doc
+    ), served AS (
+        SELECT c.r_ord AS at, min(c.r_last_offset) AS last, jsonb_build_object(
+                   'partition', v_names[c.r_ord], 'partitionId', c.r_pid, 'deliveryAttempt', c.r_attempt, 'segments', jsonb_agg(jsonb_build_object(
+                       'seq', c.r_base, 'startOff', c.r_start_idx, 'take', c.r_take, 'msgCount', c.r_msg_count,
+                       'createdAt', queen.iso_us_v1(c.r_created_at)) ORDER BY c.r_base)) AS doc
+        FROM claim AS c WHERE c.r_pid IS NOT NULL
+        GROUP BY c.r_ord, c.r_pid, c.r_attempt
+    ), examined AS (
+        SELECT s.at, jsonb_build_object('s', 'took', 'lastOff', s.last) AS doc FROM served AS s
+        UNION ALL
+        SELECT s.at, jsonb_build_object(
+                   's', CASE WHEN s.until IS NULL THEN 'empty' ELSE 'leased' END, 'until', s.until, 'delayedUs', s."delayUs",
+                   'locked', NULLIF(s.state = 'locked', FALSE), 'held', NULLIF(s.state = 'held', FALSE))
+        FROM report AS r, jsonb_to_recordset(r.doc -> 'skipped') AS s (at INTEGER, state TEXT, until TEXT, "delayUs" BIGINT)
+    )
+    SELECT jsonb_strip_nulls(jsonb_build_object('givenUp', r.doc -> 'givenUp', 'conflation', r.doc -> 'conflation'))
+               || jsonb_build_object('partitions', (SELECT COALESCE(jsonb_agg(s.doc ORDER BY s.at), '[]') FROM served AS s)),
+           ARRAY(SELECT CASE WHEN array_positions(p_known_times, c.r_created_at) && array_positions(p_known_pids, c.r_pid) THEN NULL ELSE c.r_blob END
+                 FROM claim AS c WHERE c.r_pid IS NOT NULL ORDER BY c.r_ord, c.r_base),
+           (SELECT COALESCE(jsonb_agg(jsonb_strip_nulls(
+                       e.doc || jsonb_build_object('p', v_names[e.at], 'unseeded', r.doc -> 'unseeded')) ORDER BY e.at), '[]')
+            FROM examined AS e)
+    FROM report AS r;
+END
+$$;
+
+-- log_hotlist_reseed_v2 without held partitions.
+CREATE OR REPLACE FUNCTION queen.log_hotlist_reseed_v1(
+    p_queue    TEXT,
+    p_group    TEXT,
+    p_after_id UUID,
+    p_limit    INTEGER,
+    p_tenant   UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS TABLE (r_id UUID, r_name TEXT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT x.r_id, x.r_name FROM queen.log_hotlist_reseed_v2(p_queue, p_group, p_after_id, p_limit, p_tenant, 0) AS x
+$$;
+
+-- Calls log_ack_at_v1 for a partition given by name.
+CREATE OR REPLACE FUNCTION queen.log_ack_v1(
+    p_queue       TEXT,
+    p_partition   TEXT,
+    p_group       TEXT,
+    p_worker      TEXT,
+    p_upto        BIGINT,
+    p_ok          BOOLEAN DEFAULT TRUE,
+    p_acked_count INTEGER DEFAULT 0,
+    p_tenant      UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_pid UUID := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
+BEGIN
+    IF v_pid IS NULL THEN
+        RETURN jsonb_build_object('ok', FALSE, 'error', 'partition not found');
+    END IF;
+    RETURN queen.log_ack_at_v1(v_pid, p_group, p_worker, p_upto, p_ok, p_acked_count);
+END
+$$;
+
+-- Returns the results of log_ack_multi_v2 as JSON, for ids given as text.
+CREATE OR REPLACE FUNCTION queen.log_ack_multi_v1(
+    p_pids    TEXT[],
+    p_groups  TEXT[],
+    p_ends    BIGINT[],
+    p_workers TEXT[],
+    p_counts  INT[],
+    p_whole   BOOLEAN DEFAULT FALSE,
+    p_wait    BOOLEAN DEFAULT TRUE,
+    p_hashes  BYTEA[] DEFAULT NULL
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_n INT := COALESCE(cardinality(p_pids), 0);
+    r   RECORD;
+BEGIN
+    IF ROW (v_n, v_n, v_n, v_n) IS DISTINCT FROM ROW (
+        COALESCE(cardinality(p_groups), 0), COALESCE(cardinality(p_ends), 0),
+        COALESCE(cardinality(p_workers), 0), COALESCE(cardinality(p_counts), 0))
+       OR cardinality(p_hashes) <> v_n THEN
+        RAISE EXCEPTION 'QACKM misaligned arrays: % partitions, % groups, % ends, % workers, % counts', v_n,
+            cardinality(p_groups), cardinality(p_ends), cardinality(p_workers), cardinality(p_counts)
+            USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    IF v_n = 0 THEN
+        RETURN '{"ok": true, "results": []}';
+    END IF;
+    r := queen.log_ack_multi_v2(p_pids::UUID[], p_groups, p_ends, p_workers, p_counts, p_whole, p_wait, p_hashes);
+    RETURN (
+        SELECT jsonb_build_object('ok', TRUE, 'results', jsonb_agg(
+            jsonb_build_object('ok', u.error IS NULL, 'error', u.error,
+                'acked', CASE WHEN u.error IS NULL AND (u.upto IS NOT NULL OR u.hashes IS NOT NULL) THEN greatest(u.n, 0) ELSE 0 END)
+            || CASE WHEN u.skipped IS NULL THEN '{}' ELSE jsonb_build_object('conflated', u.skipped) END ORDER BY u.ord))
+        FROM unnest(r.r_errors, r.r_skipped, p_ends, p_counts, p_hashes) WITH ORDINALITY AS u (error, skipped, upto, n, hashes, ord));
+END
+$$;
+
+-- log_ack_by_hash_v3 for a caller that has neither offsets nor ids read from segments.
+CREATE OR REPLACE FUNCTION queen.log_ack_by_hash_v1(
+    p_partition_id UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA[], p_statuses TEXT[])
+RETURNS JSONB
+LANGUAGE sql
+AS $$
+    SELECT queen.log_ack_by_hash_v3(p_partition_id, p_group, p_worker, p_hashes, p_statuses, NULL, NULL, NULL)
+$$;
+
+-- log_dlq_head_v3 for a message that is not encrypted and has no headers.
+CREATE OR REPLACE FUNCTION queen.log_dlq_head_v1(
+    p_partition_id UUID, p_group TEXT, p_worker TEXT, p_off BIGINT, p_message_id UUID, p_txn TEXT, p_payload JSONB, p_error TEXT)
+RETURNS JSONB
+LANGUAGE sql
+AS $$
+    SELECT queen.log_dlq_head_v3(p_partition_id, p_group, p_worker, p_off, p_message_id, p_txn, p_payload, p_error, NULL)
+$$;
+
+-- Renews every live lease of a worker.
+CREATE OR REPLACE FUNCTION queen.log_renew_lease_v1(p_worker TEXT, p_seconds INTEGER)
+RETURNS JSONB
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT queen.log_renew_lanes_v1(p_worker, p_seconds, array_agg(f.partition_id), array_agg(f.consumer_group))
+    FROM queen.log_find_leases_v1(ARRAY[p_worker]) AS f
+$$;
+
+-- Seeks over a whole queue in one transaction.
+CREATE OR REPLACE FUNCTION queen.log_seek_consumer_group_v1(
+    p_group     TEXT,
+    p_queue     TEXT,
+    p_to_end    BOOLEAN DEFAULT FALSE,
+    p_timestamp TIMESTAMPTZ DEFAULT NULL,
+    p_tenant    UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT s.r_answer
+    FROM queen.log_seek_step_v1(p_group, p_queue, p_to_end, p_timestamp, p_tenant,
+                                '00000000-0000-0000-0000-000000000000', 2147483647, 0) AS s
+$$;
+
+-- Deletes a group in one transaction. All queues, subscriptions and cursors are locked in order
+-- before anything is deleted.
+CREATE OR REPLACE FUNCTION queen.log_delete_consumer_group_v1(
+    p_group           TEXT,
+    p_delete_metadata BOOLEAN DEFAULT TRUE,
+    p_tenant          UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    v_queues TEXT[];
+    v_queue  TEXT;
+    v_step   RECORD;
+BEGIN
+    SELECT COALESCE(array_agg(l.name ORDER BY l.id), '{}') INTO v_queues
+    FROM (
+        SELECT q.id, q.name::TEXT AS name FROM queen.queues AS q
+        WHERE q.tenant_id = p_tenant AND q.name IN (SELECT g.r_queue FROM queen.log_group_queues_v1(p_group, p_tenant) AS g)
+        ORDER BY q.id
+        FOR KEY SHARE
+    ) AS l;
+    -- One lock covers all queues. The second call records that it is held, so the steps take no
+    -- more.
+    PERFORM pg_advisory_xact_lock(queen.log_group_key_v1(p_tenant, p_group));
+    PERFORM queen.log_try_lock_group_v1(p_tenant, p_group);
+    PERFORM 1
+    FROM queen.queues AS q
+    JOIN queen.log_partitions AS p ON p.queue_id = q.id
+    JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+    WHERE q.tenant_id = p_tenant AND q.name = ANY (v_queues)
+    ORDER BY c.partition_id
+    FOR UPDATE OF c;
+    PERFORM 1 FROM queen.consumer_groups_metadata AS m WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group ORDER BY m.id FOR UPDATE;
+
+    SELECT * INTO v_step FROM queen.log_delete_group_step_v1(
+        p_group, NULL, p_delete_metadata, p_tenant, '00000000-0000-0000-0000-000000000000', 2147483647, 0);
+    FOREACH v_queue IN ARRAY v_queues LOOP
+        SELECT * INTO v_step FROM queen.log_delete_group_step_v1(
+            p_group, v_queue, p_delete_metadata, p_tenant, '00000000-0000-0000-0000-000000000000', 2147483647, v_step.r_done);
+    END LOOP;
+    RETURN v_step.r_answer;
+END
+$$;
+
+-- Lists the partitions of all queues in which a group lags by at least that time.
+CREATE OR REPLACE FUNCTION queen.get_lagging_partitions_v1(
+    p_min_lag_seconds INTEGER DEFAULT 0,
+    p_tenant          UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT queen.log_lagging_list_v1(COALESCE(p_min_lag_seconds, 0), p_tenant, NULL)
+$$;
+
+-- Describes a group in all its queues, without paging.
+CREATE OR REPLACE FUNCTION queen.get_consumer_group_details_v1(
+    p_consumer_group TEXT,
+    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT queen.log_group_details_v1(p_consumer_group, p_tenant, NULL, NULL, NULL)
+$$;
+
+-- Counts the partitions, segments and messages of every queue of a tenant. Segments are counted
+-- before the join, which would otherwise repeat a partition's messages once per segment.
+CREATE OR REPLACE FUNCTION queen.log_queue_stats_all_v1(
+    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS TABLE (queue_name TEXT, partitions BIGINT, segments BIGINT, messages BIGINT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT q.name::TEXT, COALESCE(l.r_partitions, 0), COALESCE(s.r_segments, 0), COALESCE(l.r_messages, 0)
+    FROM queen.queues AS q
+    LEFT JOIN queen.log_queue_lanes_all_v1(p_tenant) AS l ON l.r_queue = q.id
+    LEFT JOIN queen.log_queue_segments_all_v1(p_tenant) AS s ON s.r_queue = q.id
+    WHERE q.tenant_id = p_tenant
+$$;
+
+-- Functions of releases up to 0.4.0 that no supported service calls.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.application_restrict_v1(REGPROCEDURE);
+DROP FUNCTION IF EXISTS queen.application_tenant_v1();
+DROP FUNCTION IF EXISTS queen.configure_queue_v1(TEXT, JSONB, UUID);
+DROP FUNCTION IF EXISTS queen.configure_queue_v2(TEXT, JSONB, UUID);
+DROP FUNCTION IF EXISTS queen.delete_consumer_group_for_queue_v1(TEXT, TEXT, BOOLEAN, UUID);
+DROP FUNCTION IF EXISTS queen.get_overview_v1(UUID);
+DROP FUNCTION IF EXISTS queen.get_prometheus_metrics_v1(INTEGER);
+DROP FUNCTION IF EXISTS queen.group_lag_page_v1(UUID, INTEGER, INTEGER);
+DROP FUNCTION IF EXISTS queen.kv_ver_v1(BIGINT, TIMESTAMPTZ, TIMESTAMPTZ);
+DROP FUNCTION IF EXISTS queen.log_ack_completed_v1(UUID, TEXT, TEXT, BYTEA);
+DROP FUNCTION IF EXISTS queen.log_ack_decide_v1(UUID, TEXT, TEXT, BYTEA[], TEXT[], BIGINT, BIGINT, BIGINT[]);
+DROP FUNCTION IF EXISTS queen.log_ack_refresh_v1(UUID, BIGINT, BIGINT, BYTEA[], BIGINT, BIGINT[]);
+DROP FUNCTION IF EXISTS queen.log_ack_seek_v1(UUID, TEXT, TEXT, BYTEA[]);
+DROP FUNCTION IF EXISTS queen.log_claim_lease_v1(TID[], BIGINT[], BIGINT[], INTEGER[], INTEGER[], INTEGER[], BOOLEAN[], TEXT[], INTEGER[], BOOLEAN, BOOLEAN, TIMESTAMPTZ);
+DROP FUNCTION IF EXISTS queen.log_claim_v1(TEXT, UUID[], UUID, TEXT[], TEXT[], INTEGER[], BIGINT[], INTEGER[], BOOLEAN[], BOOLEAN, INTEGER, BOOLEAN, TEXT, TEXT);
+DROP FUNCTION IF EXISTS queen.log_claim_v1(TEXT, UUID[], UUID, TEXT[], TEXT[], INTEGER[], BIGINT[], INTEGER[], BOOLEAN[], BOOLEAN, INTEGER, BOOLEAN, TEXT, TEXT, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_cursor_figures_v1();
+DROP FUNCTION IF EXISTS queen.log_cursor_lag_v1(BIGINT, BIGINT, BIGINT);
+DROP FUNCTION IF EXISTS queen.log_dlq_find_v1(UUID, UUID, TEXT, UUID);
+DROP FUNCTION IF EXISTS queen.log_fetch_positions_v1(UUID[], TEXT[], TEXT[], BIGINT[]);
+DROP FUNCTION IF EXISTS queen.log_fetch_v1(UUID, TEXT[], TEXT[], BIGINT[], BIGINT[], INT, BIGINT, BIGINT, INT);
+DROP FUNCTION IF EXISTS queen.log_handover_v1(UUID[], TEXT[], BIGINT[], TEXT[], INT[], TEXT[], BIGINT[], INT[], BIGINT[], TIMESTAMPTZ[], BOOLEAN[]);
+DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER);
+DROP FUNCTION IF EXISTS queen.log_hotlist_watch_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, INTEGER[], TEXT[]);
+DROP FUNCTION IF EXISTS queen.log_lane_figures_v1(BIGINT, BIGINT, BIGINT);
+DROP FUNCTION IF EXISTS queen.log_lane_progress_v1(UUID);
+DROP FUNCTION IF EXISTS queen.log_lane_v1(UUID, TEXT, TEXT, INT, UUID, INT);
+DROP FUNCTION IF EXISTS queen.log_lanes_pending_v1(UUID[], TEXT[], TEXT[], TEXT[]);
+DROP FUNCTION IF EXISTS queen.log_next_written_v1(UUID, BIGINT);
+DROP FUNCTION IF EXISTS queen.log_partition_conflates_v1(UUID, TEXT);
+DROP FUNCTION IF EXISTS queen.log_pop_known_v1(UUID, TIMESTAMPTZ, UUID[], TIMESTAMPTZ[]);
+DROP FUNCTION IF EXISTS queen.log_pop_lanes_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_pop_list_v2(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID, UUID[], TIMESTAMPTZ[], BIGINT, INTEGER, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_pop_multi_v1(UUID, TEXT, TEXT, TEXT[], INTEGER[], INTEGER[], TEXT[], BIGINT[], BOOLEAN[], BOOLEAN, UUID[], BIGINT[], TIMESTAMPTZ[]);
+DROP FUNCTION IF EXISTS queen.log_pop_multi_v1(UUID, TEXT, TEXT, TEXT[], INTEGER[], INTEGER[], TEXT[], BIGINT[], BOOLEAN[], BOOLEAN, UUID[], BIGINT[], TIMESTAMPTZ[], BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_pop_ready_v1(UUID[], TEXT, TIMESTAMPTZ, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_pop_span_set_v1(UUID, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, TIMESTAMPTZ[]);
+DROP FUNCTION IF EXISTS queen.log_pop_span_set_v1(UUID, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, TIMESTAMPTZ[], UUID[]);
+DROP FUNCTION IF EXISTS queen.log_pop_span_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID, BIGINT, TIMESTAMPTZ[]);
+DROP FUNCTION IF EXISTS queen.log_pop_span_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID, BIGINT, TIMESTAMPTZ[], UUID[]);
+DROP FUNCTION IF EXISTS queen.log_pop_swift_v1(UUID, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, BOOLEAN, BIGINT, UUID[], BIGINT[], TIMESTAMPTZ[]);
+DROP FUNCTION IF EXISTS queen.log_purged_span_v1(UUID, BIGINT, BIGINT);
+DROP FUNCTION IF EXISTS queen.log_readers_v1(UUID, UUID);
+DROP FUNCTION IF EXISTS queen.log_retention_plan_v1();
+DROP FUNCTION IF EXISTS queen.log_timers_claim_v1(SMALLINT[], TIMESTAMPTZ, INT, INT, INT);
+DROP FUNCTION IF EXISTS queen.log_timers_lanes_v1(UUID[], TEXT[], TEXT[]);
+DROP FUNCTION IF EXISTS queen.queue_default_columns_v1(JSONB);
+DROP FUNCTION IF EXISTS queen.queue_option_list_v1();
+DROP FUNCTION IF EXISTS queen.queue_options_with_flags_v1(JSONB);
+DROP FUNCTION IF EXISTS queen.queue_rates_v1(INTEGER);
+DROP FUNCTION IF EXISTS queen.queue_settings_v1(TEXT, UUID);
+DROP FUNCTION IF EXISTS queen.queue_switched_off_v1(queen.queues, JSONB);
+DROP FUNCTION IF EXISTS queen.queue_switched_on_v1(queen.queues, queen.queues, TEXT[]);
+DROP FUNCTION IF EXISTS queen.spool_check_fence_v1(BIGINT);
+DROP FUNCTION IF EXISTS queen.spool_recent_start_v1(UUID, TEXT, TEXT, FLOAT8);
+DROP FUNCTION IF EXISTS queen.sqs_options_v1(queen.queues);
+DROP FUNCTION IF EXISTS queen.sqs_partition_backlog_v1(UUID, BIGINT, BIGINT, BIGINT, TEXT[], TIMESTAMPTZ[]);
+DROP FUNCTION IF EXISTS queen.sqs_status_ranges_v1(UUID, BIGINT, BIGINT, TEXT, BIGINT);
+COMMIT;
