@@ -81,12 +81,3 @@ func TestMetricsAreNotPublishedWithAuthentication(t *testing.T) {
 		}), "auth.enabled=%s", auth)
 	}
 }
-
-// helm upgrade --reuse-values renders with the old chart's values, which lack the newer ones.
-func TestSecurityValuesMayBeMissing(t *testing.T) {
-	t.Parallel()
-	renderSet(t, "database.existingSecret=x", "networkPolicy.enabled=true", "gateway.enabled=true", "gateway.parentRefs[0].name=g",
-		"auth.audience=queen", "auth.algorithm=RS256", "auth.jwks.url=https://id.example.com", "encryption.existingSecret=y",
-		"tls=null", "auth.publicKey=null", "auth.jwks.caSecret=null", "tenancy.claim=null", "encryption.oldKeysSecretKey=null",
-		"gateway.backendTLS=null", "networkPolicy.jwks=null", "tests.tokenSecret=null", "tests.clientCertSecret=null")
-}

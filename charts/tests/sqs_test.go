@@ -23,19 +23,3 @@ func TestOnlyClientsReachTheSQSPort(t *testing.T) {
 		require.False(t, network.Ingress(policies, all["client"], all["sweeper"], port))
 	}
 }
-
-// With --reuse-values, an upgrade has none of the new defaults.
-func TestSQSWorksWithTheValuesOfAnEarlierRelease(t *testing.T) {
-	t.Parallel()
-	for sqs, port := range map[string]string{
-		"null": "",
-		"{enabled: true, port: null, url: null, region: null, keysSecret: null}": "9324",
-	} {
-		pod, _ := renderYAML(t, "{auth: {enabled: false}, networkPolicy: {enabled: true}, sqs: "+sqs+"}").Pod("broker")
-		require.Equal(t, port, pod.Env()["QUEEN_SQS_PORT"].Value)
-	}
-	pod, _ := renderYAML(t, "sqs: {enabled: true, keysSecret: {name: keys, key: null}}").Pod("broker")
-	require.Contains(t, pod.Spec.Volumes, corev1.Volume{Name: "queen-sqs-keys", VolumeSource: corev1.VolumeSource{
-		Secret: &corev1.SecretVolumeSource{SecretName: "keys", Items: []corev1.KeyToPath{{Key: "keys.json", Path: "keys.json"}}},
-	}})
-}

@@ -65,15 +65,6 @@ func TestWebhooksReachTheNamedPodsAndPorts(t *testing.T) {
 	require.False(t, network.Egress(policies, all["broker"], all["stranger"], ports["https"]))
 }
 
-// With --reuse-values, an upgrade has none of the new defaults.
-func TestWebhooksWorkWithTheValuesOfAnEarlierRelease(t *testing.T) {
-	t.Parallel()
-	for webhooks, limit := range map[string]string{"null": "", "{allow: public, caSecret: null, maxPerTenant: null}": "1000"} {
-		pod, _ := renderYAML(t, "{networkPolicy: {enabled: true, webhooks: null}, webhooks: "+webhooks+"}").Pod("broker")
-		require.Equal(t, limit, pod.Env()["QUEEN_WEBHOOK_MAX_PER_TENANT"].Value)
-	}
-}
-
 func TestBadRangesOfWebhooksAreNamed(t *testing.T) {
 	t.Parallel()
 	renderYAML(t, `webhooks: {allow: [10.0.0.255/32, "fd00::/128", "fd00:0:0:0:0:0:0:1", "fd00:1:2:3::5:6:7/128", 223.0.0.1]}`)

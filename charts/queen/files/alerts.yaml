@@ -170,7 +170,7 @@ groups:
           summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}A staged message has waited for {{ $value | humanizeDuration }}."
           runbook: |
             Messages from queen.send, delayed pushes or schedules are not moved into the log. None is lost.
-            1. If QueenSweeperDown fires too, start a sweeper. A sweeper of an earlier release moves nothing.
+            1. If QueenSweeperDown fires too, start a sweeper.
             2. GET /api/v1/staging names the queues concerned.
             3. If the backlog falls in dashboard "Queen / Sweeper", "Staging backlog", the sweepers are working through
                it. More sweepers help while PostgreSQL has spare cores.
@@ -196,7 +196,7 @@ groups:
           summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}A schedule is {{ $value | humanizeDuration }} late."
           runbook: |
             A late schedule sends one message for all the instants that it has missed.
-            1. If QueenSweeperDown fires too, start a sweeper. A sweeper of an earlier release fires no schedule.
+            1. If QueenSweeperDown fires too, start a sweeper.
             2. Check dashboard "Queen / Sweeper", "Firing". If it is off, turn it on with POST
                /api/v1/system/kv-timers {"timersFire":true}.
             3. GET /api/v1/schedules/<queue> shows a lastError for a schedule that cannot be fired, for example because

@@ -148,7 +148,7 @@ can change what a token must contain.
 {{- $auth := .Values.auth -}}
 {{- $given := keys (omit (include "queen.auth.variables" . | fromJson) "JWT_ENABLED") | sortAlpha -}}
 {{- range $name, $value := dict "auth.algorithm" $auth.algorithm "auth.existingSecret" $auth.existingSecret "auth.publicKey" $auth.publicKey
-  "auth.jwks.url" $auth.jwks.url "auth.jwks.caSecret.name" ($auth.jwks.caSecret).name "auth.issuer" $auth.issuer "auth.audience" $auth.audience
+  "auth.jwks.url" $auth.jwks.url "auth.jwks.caSecret.name" $auth.jwks.caSecret.name "auth.issuer" $auth.issuer "auth.audience" $auth.audience
   "auth.clientIds" $auth.clientIds "auth.claims" (values $auth.claims | compact) "auth.roles" (without (values $auth.roles) "")
   "auth.skipPaths" (ne (toJson $auth.skipPaths) `["/","/health","/metrics"]`) "tenancy.claim" .Values.tenancy.claim -}}
 {{- if $value }}{{ $given = append $given $name }}{{ end -}}

@@ -12,7 +12,7 @@ computed once for each rendering, so that a Secret and the checksums of its pods
   "auth" (dict "used" $auth.generated "name" $auth.secret "key" .Values.auth.secretKeys.secret "length" 64)
   "hints" (dict "used" (and .Values.hints.enabled (not .Values.hints.existingSecret)) "name" (include "queen.hints.name" .)
     "key" .Values.hints.secretKey "length" 48)
-  "trial" (dict "used" (and (include "queen.trial" .) (not (.Values.postgresql).existingSecret)) "name" (include "queen.trial.name" .)
+  "trial" (dict "used" (and (include "queen.trial" .) (not .Values.postgresql.existingSecret)) "name" (include "queen.trial.name" .)
     "key" "password" "length" 32) -}}
 {{- if $secret.used -}}
 {{- $found := lookup "v1" "Secret" $.Release.Namespace $secret.name | default dict -}}

@@ -125,8 +125,8 @@ letter and have no dots. Helm and values.schema.json already require lowercase.
 {{/* The key of a secret that is not named would be ignored, and with it the protection that was meant. */}}
 {{- define "queen.guard.secretKeys" -}}
 {{- $blocks := dict "encryption" (dict "name" .Values.encryption.existingSecret "key" .Values.encryption.secretKey)
-  "database.tls.caSecret" .Values.database.tls.caSecret "tls.clientCASecret" (.Values.tls).clientCASecret "auth.jwks.caSecret" .Values.auth.jwks.caSecret
-  "sqs.keysSecret" (.Values.sqs).keysSecret "webhooks.proxySecret" (.Values.webhooks).proxySecret -}}
+  "database.tls.caSecret" .Values.database.tls.caSecret "tls.clientCASecret" .Values.tls.clientCASecret "auth.jwks.caSecret" .Values.auth.jwks.caSecret
+  "sqs.keysSecret" .Values.sqs.keysSecret "webhooks.proxySecret" .Values.webhooks.proxySecret -}}
 {{- $defaults := dict "encryption" "encryption-key" "sqs.keysSecret" "keys.json" "webhooks.proxySecret" "url" -}}
 {{- range $path, $block := $blocks -}}
 {{- if and ($block).key (not $block.name) (ne $block.key (get $defaults $path | default "ca.crt")) -}}

@@ -46,7 +46,7 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{/* The test's credentials. Without a token, it signs its own with the brokers' shared secret. */}}
 {{- define "queen.check.env" -}}
 {{- $jwt := include "queen.auth.variables" . | fromJson -}}
-{{- if (.Values.tests.tokenSecret).name }}
+{{- if .Values.tests.tokenSecret.name }}
 - name: QUEEN_TOKEN
   {{- include "queen.env.secret" (dict "secret" .Values.tests.tokenSecret.name "key" (.Values.tests.tokenSecret.key | default "token")) | nindent 2 }}
 {{- else if $jwt.JWT_SECRET }}

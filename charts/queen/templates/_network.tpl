@@ -133,7 +133,7 @@ spec:
 {{- else if kindIs "invalid" $policy.enabled -}}
 {{- $prometheus := `[{"namespaceSelector":{},"podSelector":{"matchLabels":{"app.kubernetes.io/name":"prometheus"}}}]` -}}
 {{- range $name, $given := dict "clients" (ne (toJson $policy.clients) `[{"podSelector":{}}]`) "scrapers" (ne (toJson $policy.scrapers) $prometheus)
-  "database.to" $policy.database.to "otlp.to" $policy.otlp.to "jwks.to" ($policy.jwks).to "webhooks.to" ($policy.webhooks).to -}}
+  "database.to" $policy.database.to "otlp.to" $policy.otlp.to "jwks.to" $policy.jwks.to "webhooks.to" $policy.webhooks.to -}}
 {{- if $given -}}
 {{- fail (printf "\n\nnetworkPolicy.%s is set, but no policy is created: set networkPolicy.enabled=true, or networkPolicy.enabled=false to allow all traffic.\n" $name) -}}
 {{- end -}}

@@ -102,14 +102,14 @@
 {{- if and $jwt.JWT_JWKS_URL (hasPrefix "HS" (toString ($jwt.JWT_ALGORITHM).value)) -}}
 {{- $list = append $list "auth.jwks.url has no effect with an HS algorithm. Set auth.algorithm=auto." -}}
 {{- end -}}
-{{- if and .Values.tests.enabled (not $jwt.JWT_SECRET) (not (.Values.tests.tokenSecret).name) -}}
+{{- if and .Values.tests.enabled (not $jwt.JWT_SECRET) (not .Values.tests.tokenSecret.name) -}}
 {{- $list = append $list "helm test will fail with 401, because it has no token and cannot sign one. Put an admin token\nfrom your identity provider into a secret and set tests.tokenSecret.name." -}}
 {{- end -}}
 {{- else -}}
 {{- with concat $proxies $direct -}}
 {{- $list = append $list (printf "Authentication is off. Anyone who can reach %s\ncan read every message and delete every queue. Set auth.enabled=true." (join " or " .)) -}}
 {{- end -}}
-{{- if and (include "queen.sqs.port" .) (.Values.sqs.keysSecret).name (not $clientCA) -}}
+{{- if and (include "queen.sqs.port" .) .Values.sqs.keysSecret.name (not $clientCA) -}}
 {{- $list = append $list "The SQS keys protect only the SQS port. The native API serves the same queues without\nauthentication. Set auth.enabled=true." -}}
 {{- end -}}
 {{- if and (include "queen.webhooks.allow" .) (not $clientCA) -}}

@@ -1,6 +1,6 @@
 {{/* The port of the SQS API, in the pods and in the Service, or empty if it is off. */}}
 {{- define "queen.sqs.port" -}}
-{{- if (.Values.sqs).enabled }}{{ .Values.sqs.port | default 9324 | int }}{{ end -}}
+{{- if .Values.sqs.enabled }}{{ .Values.sqs.port | default 9324 | int }}{{ end -}}
 {{- end -}}
 
 {{- define "queen.env.sqs" -}}
@@ -13,7 +13,7 @@
   value: {{ quote $value }}
 {{- end }}
 {{- end }}
-{{- if ($.Values.sqs.keysSecret).name }}
+{{- if $.Values.sqs.keysSecret.name }}
 - name: QUEEN_SQS_KEYS_FILE
   value: /etc/queen/sqs-keys/keys.json
 {{- end }}
@@ -29,7 +29,7 @@
 {{- fail (printf "\n\nsqs.port is %d, which is also %s. Set sqs.port to an unused port.\n" $port $what) -}}
 {{- end -}}
 {{- end -}}
-{{- if and (or (include "queen.tokens" $) $.Values.tenancy.header) (not ($.Values.sqs.keysSecret).name) -}}
+{{- if and (or (include "queen.tokens" $) $.Values.tenancy.header) (not $.Values.sqs.keysSecret.name) -}}
 {{- fail "\n\nsqs.enabled is set with authentication or tenancy, but without access keys, so brokers would not start. SQS clients get their role and tenant from a key. Create a secret with the keys file, and name it:\n    kubectl create secret generic queen-sqs-keys --from-file=keys.json\n    --set sqs.keysSecret.name=queen-sqs-keys\nFor brokers that serve everyone, set auth.enabled=false instead.\n" -}}
 {{- end -}}
 {{- end -}}

@@ -1,11 +1,11 @@
 {{/* The Secret with the brokers' certificate, or empty if they serve plain HTTP. */}}
 {{- define "queen.tls" -}}
-{{- (.Values.tls).existingSecret | default "" -}}
+{{- .Values.tls.existingSecret | default "" -}}
 {{- end -}}
 
 {{/* The Secret with the authorities of client certificates, or empty if clients need none. */}}
 {{- define "queen.tls.clientCA" -}}
-{{- ((.Values.tls).clientCASecret).name | default "" -}}
+{{- .Values.tls.clientCASecret.name | default "" -}}
 {{- end -}}
 
 {{- define "queen.scheme" -}}
@@ -39,15 +39,15 @@ None uses subPath, because Kubernetes would then not update the files when the S
 {{- $pair := dict "tls.crt" "tls.crt" "tls.key" "tls.key" -}}
 {{- $folders := list -}}
 {{- if eq .name "broker" -}}
-{{- $clientCA := ($values.tls).clientCASecret | default dict -}}
+{{- $clientCA := $values.tls.clientCASecret | default dict -}}
 {{- $jwksCA := $values.auth.jwks.caSecret | default dict -}}
-{{- $webhookCA := and (include "queen.webhooks.allow" .root) ($values.webhooks).caSecret | default dict -}}
-{{- $sqsKeys := and (include "queen.sqs.port" .root) ($values.sqs).keysSecret | default dict -}}
+{{- $webhookCA := and (include "queen.webhooks.allow" .root) $values.webhooks.caSecret | default dict -}}
+{{- $sqsKeys := and (include "queen.sqs.port" .root) $values.sqs.keysSecret | default dict -}}
 {{- $folders = list
   (dict "name" "tls" "secret" (include "queen.tls" .root) "files" $pair)
   (dict "name" "client-ca" "secret" $clientCA.name "files" (dict "ca.crt" ($clientCA.key | default "ca.crt")))
   (dict "name" "webhook-ca" "secret" $webhookCA.name "files" (dict "ca.crt" ($webhookCA.key | default "ca.crt")))
-  (dict "name" "webhook-client" "secret" (and (include "queen.webhooks.allow" .root) ($values.webhooks).clientCertSecret) "files" $pair)
+  (dict "name" "webhook-client" "secret" (and (include "queen.webhooks.allow" .root) $values.webhooks.clientCertSecret) "files" $pair)
   (dict "name" "sqs-keys" "secret" $sqsKeys.name "files" (dict "keys.json" ($sqsKeys.key | default "keys.json")))
   (dict "name" "jwks-ca" "secret" $jwksCA.name "files" (dict "ca.crt" ($jwksCA.key | default "ca.crt"))) -}}
 {{- else if eq .name "check" -}}
@@ -71,8 +71,8 @@ None uses subPath, because Kubernetes would then not update the files when the S
 {{- end -}}
 
 {{- define "queen.guard.tls" -}}
-{{- range $value, $given := dict "tls.clientCASecret.name" (include "queen.tls.clientCA" .) "tls.serverName" (.Values.tls).serverName
-  "tests.clientCertSecret" .Values.tests.clientCertSecret "gateway.backendTLS.caCertificateRefs" (.Values.gateway.backendTLS).caCertificateRefs -}}
+{{- range $value, $given := dict "tls.clientCASecret.name" (include "queen.tls.clientCA" .) "tls.serverName" .Values.tls.serverName
+  "tests.clientCertSecret" .Values.tests.clientCertSecret "gateway.backendTLS.caCertificateRefs" .Values.gateway.backendTLS.caCertificateRefs -}}
 {{- if and $given (not (include "queen.tls" $)) -}}
 {{- fail (printf "\n\n%s is set, but the brokers serve plain HTTP. Set tls.existingSecret to a secret with tls.crt and tls.key.\n" $value) -}}
 {{- end -}}

@@ -1,9 +1,6 @@
-{{/*
-Whether the release has its own PostgreSQL. The block is missing when `helm upgrade
---reuse-values` keeps the values of a chart version that did not have it.
-*/}}
+{{/* Whether the release has its own PostgreSQL. */}}
 {{- define "queen.trial" -}}
-{{- if (.Values.postgresql).trial }}true{{ end -}}
+{{- if .Values.postgresql.trial }}true{{ end -}}
 {{- end -}}
 
 {{- define "queen.trial.name" -}}

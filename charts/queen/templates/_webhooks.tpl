@@ -1,6 +1,6 @@
 {{/* The entries of webhooks.allow with commas between them, or empty if webhooks are off. */}}
 {{- define "queen.webhooks.allow" -}}
-{{- join "," (regexFindAll `[^,\s]+` (include "queen.text" ((.Values.webhooks).allow | default "") | lower) -1 | uniq) -}}
+{{- join "," (regexFindAll `[^,\s]+` (include "queen.text" (.Values.webhooks.allow | default "") | lower) -1 | uniq) -}}
 {{- end -}}
 
 {{- define "queen.env.webhooks" -}}
@@ -9,7 +9,7 @@
   value: {{ quote . }}
 - name: QUEEN_WEBHOOK_MAX_PER_TENANT
   value: {{ int ($.Values.webhooks.maxPerTenant | default 1000) | quote }}
-{{- if ($.Values.webhooks.caSecret).name }}
+{{- if $.Values.webhooks.caSecret.name }}
 - name: QUEEN_WEBHOOK_CA_CERT
   value: /etc/queen/webhook-ca/ca.crt
 {{- end }}
@@ -19,7 +19,7 @@
 - name: QUEEN_WEBHOOK_CLIENT_KEY
   value: /etc/queen/webhook-client/tls.key
 {{- end }}
-{{- with ($.Values.webhooks.proxySecret).name }}
+{{- with $.Values.webhooks.proxySecret.name }}
 - name: QUEEN_WEBHOOK_PROXY
   {{- include "queen.env.secret" (dict "secret" . "key" ($.Values.webhooks.proxySecret.key | default "url")) | nindent 2 }}
 {{- end }}
@@ -60,7 +60,7 @@ Its own check is finer: it also rejects documentation ranges, and private addres
 {{- define "queen.network.webhooks" -}}
 {{- $policy := .Values.networkPolicy.webhooks | default dict -}}
 {{- $peers := $policy.to | default list -}}
-{{- if not (or .Values.webhooks.proxy (.Values.webhooks.proxySecret).name) -}}
+{{- if not (or .Values.webhooks.proxy .Values.webhooks.proxySecret.name) -}}
 {{- range include "queen.webhooks.allow" . | splitList "," -}}
 {{- $peers = concat $peers (include "queen.webhooks.peers" . | fromYamlArray) -}}
 {{- end -}}
@@ -78,7 +78,7 @@ Its own check is finer: it also rejects documentation ranges, and private addres
 {{- end -}}
 
 {{- define "queen.guard.webhooks" -}}
-{{- if and (.Values.webhooks).proxy ((.Values.webhooks).proxySecret).name -}}
+{{- if and .Values.webhooks.proxy .Values.webhooks.proxySecret.name -}}
 {{- fail "\n\nwebhooks.proxy and webhooks.proxySecret.name are both set. Keep one of them.\n" -}}
 {{- end -}}
 {{- $octet := `(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)` -}}

@@ -6,11 +6,6 @@ tests:
   - it: is on by default
     asserts:
       - notContains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_FORWARDING}, any: true}
-  - it: is on with the reused values of a release that lacks the setting
-    set:
-      broker.forwarding: null
-    asserts:
-      - notContains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_FORWARDING}, any: true}
   - it: can be switched off
     set:
       broker.forwarding: false

@@ -11,7 +11,7 @@ spec:
       name: {{ include "queen.service.name" $ctx }}
   validation:
     hostname: {{ include "queen.tls.serverName" . | quote }}
-    {{- with (.Values.gateway.backendTLS).caCertificateRefs }}
+    {{- with .Values.gateway.backendTLS.caCertificateRefs }}
     caCertificateRefs:
       {{- toYaml . | nindent 6 }}
     {{- else }}
