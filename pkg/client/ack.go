@@ -24,8 +24,7 @@ const (
 	AckRetry AckStatus = "retry"
 	// AckDeadLetter makes the message a dead letter.
 	AckDeadLetter AckStatus = "dlq"
-	// AckUnprocessable halts the partition in a queue that halts, and is AckDeadLetter in any other. A broker
-	// of an earlier release counts it as AckFailed.
+	// AckUnprocessable halts the partition in a queue that halts, and is AckDeadLetter in any other.
 	AckUnprocessable AckStatus = "unprocessable"
 )
 
@@ -43,9 +42,6 @@ type Ack struct {
 	Error string `json:"error,omitempty"`
 	// Delay is how long the partition waits after AckFailed or AckRetry.
 	Delay time.Duration `json:"-"`
-
-	// noOffset says that the pop had no offsets. A newer broker would reject the 0 in Offset.
-	noOffset bool
 
 	claim claimPosition
 	// unprocessable has AckDeadLetter sent as AckUnprocessable. Programs and their tests expect the former
@@ -65,7 +61,7 @@ func (a Ack) sentStatus() AckStatus {
 func (m *Message) Ack(status AckStatus) Ack {
 	return Ack{
 		PartitionID: m.PartitionID, TransactionID: m.TransactionID, Group: m.Group, LeaseID: m.LeaseID, Offset: new(m.Offset),
-		Status: status, claim: m.claim, noOffset: m.noOffset,
+		Status: status, claim: m.claim,
 	}
 }
 
@@ -79,9 +75,6 @@ func (a Ack) item() (ackItem, error) {
 	switch a.Status {
 	case "", AckCompleted, AckFailed, AckRetry, AckDeadLetter, AckUnprocessable:
 		a.claim.noteOwnAck(a, false)
-		if a.noOffset {
-			a.Offset = nil
-		}
 		if len(a.Error) > MaxErrorBytes {
 			a.Error = strings.ToValidUTF8(a.Error[:MaxErrorBytes], "")
 		}
@@ -95,8 +88,7 @@ func (a Ack) item() (ackItem, error) {
 type AckResult struct {
 	TransactionID string `json:"transactionId"`
 	Success       bool   `json:"success"`
-	// Code says why the ack was rejected. It is empty if the request failed as a whole, and a broker of an
-	// earlier release leaves it empty for its rarer rejections.
+	// Code says why the ack was rejected. It is empty if the request failed as a whole.
 	Code AckCode `json:"code,omitempty"`
 	// Error and Detail say the same in words.
 	Error  string `json:"error,omitempty"`
@@ -145,16 +137,14 @@ func (c *Client) Ack(ctx context.Context, acks ...Ack) ([]AckResult, error) {
 			if results[i] = r; r.Success {
 				acks[i].claim.noteOwnAck(acks[i], r.Applied == nil || *r.Applied)
 			} else {
-				results[i].Code = r.Code.orFromText(r.Error)
-				failures = append(failures, &ItemError{Index: i, TransactionID: r.TransactionID, Code: results[i].Code, Message: r.Error, Detail: r.Detail})
+				failures = append(failures, &ItemError{Index: i, TransactionID: r.TransactionID, Code: r.Code, Message: r.Error, Detail: r.Detail})
 			}
 		}
 	}
 	return results, errors.Join(failures...)
 }
 
-// ackGroup is the body of one request. Brokers of schema generation 5 ignore the group of an item,
-// and would apply it to the default group if the request named none.
+// ackGroup is the body of one request, which takes the acks of one consumer group.
 type ackGroup struct {
 	Name  string    `json:"consumerGroup"`
 	Items []ackItem `json:"acknowledgments"`

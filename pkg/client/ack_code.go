@@ -1,7 +1,5 @@
 package client
 
-import "strings"
-
 // AckCode says why the broker rejected an ack. Later brokers may add codes.
 type AckCode string
 
@@ -36,23 +34,3 @@ const (
 // final reports whether the broker would reject the ack again. A failure without a code may be
 // temporary, and at worst the ack is repeated until its lease ends.
 func (c AckCode) final() bool { return c != "" && c != AckCodeUnavailable }
-
-// orFromText returns c, or else the code that the error text stands for. Brokers up to schema
-// generation 7 send no code. Their texts cannot change, so this list never grows.
-func (c AckCode) orFromText(text string) AckCode {
-	if c != "" {
-		return c
-	}
-	beginning, _, _ := strings.Cut(text, ":")
-	return codesOfOldBrokers[beginning]
-}
-
-var codesOfOldBrokers = map[string]AckCode{
-	"invalid or expired lease": AckCodeLeaseLost,
-	"already committed":        AckCodeAlreadyCommitted,
-	"consumer not found":       AckCodeConsumerNotFound,
-	"unresolvable":             AckCodeUnknownMessage,
-	"invalid offset":           AckCodeInvalidOffset,
-	"partition halted":         AckCodePartitionHalted,
-	"maxDeliveries reached":    AckCodeMessageGivenUp,
-}

@@ -16,10 +16,7 @@ func TestConsumerRepeatsAnAckByItsCode(t *testing.T) {
 		`"code":"unavailable","error":"invalid offset: in a text of the database"`: 2,
 		`"code":"lease_lost","error":"in other words"`:                             1,
 		`"code":"of_a_later_release","error":"in other words"`:                     1,
-		// Released brokers send no code.
-		`"error":"pool"`:                               2,
-		`"error":"invalid or expired lease"`:           1,
-		`"error":"partition halted: no ack passes it"`: 1,
+		`"error":"without a code"`:                                                 2,
 	} {
 		b := &scriptedBroker{partitions: 1, each: 1, override: func(route string, n int) (int, string) {
 			if route == "ack" && n == 1 {

@@ -41,7 +41,7 @@ func (c *Consumer) watch(ctx context.Context) {
 		c.writeOverdueProgress(ctx, claims)
 		for some := range slices.Chunk(claims, maxCheckedLeases) {
 			err := c.checkLeases(ctx, some)
-			// Outages are reported by pops and renewals. Other errors come from an older broker or a proxy.
+			// Outages are reported by pops and renewals. Other errors come from a proxy that does not pass the route on.
 			_, responded := errors.AsType[*Error](err)
 			c.unchecked.Store(responded && !Temporary(err))
 			if err != nil {

@@ -132,7 +132,7 @@ func (e *ItemError) Error() string {
 
 // Is matches [ErrLeaseLost] for an ack that came after the end of its lease.
 func (e *ItemError) Is(target error) bool {
-	return target == ErrLeaseLost && e.Code.orFromText(e.Message) == AckCodeLeaseLost
+	return target == ErrLeaseLost && e.Code == AckCodeLeaseLost
 }
 
 // inputError is input that the SDK rejects without asking the broker.

@@ -13,7 +13,6 @@ const writeTimeLag = 2 * time.Second
 
 // ChangedPartition is a partition with the offsets that it stores.
 type ChangedPartition struct {
-	// ID is empty from a broker of an earlier release.
 	ID   string `json:"id"`
 	Name string `json:"name"`
 	// LogStart is the first stored offset and LastOffset the last. If there is none, LogStart is higher.

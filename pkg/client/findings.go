@@ -20,7 +20,7 @@ type FindingsOptions struct {
 	// Fresh makes the broker read everything again. Otherwise it reuses slow reads for up to 30 seconds.
 	Fresh bool
 	// Production adds the checklist for production, and turns suggestions into warnings. MaxRetained is then 0
-	// by default. A broker that has no checklist ignores it.
+	// by default.
 	Production bool
 }
 
@@ -61,8 +61,7 @@ type FindingsReport struct {
 	Failed  []string `json:"failed"`
 }
 
-// Findings asks the broker what is wrong. A database that is down is a finding and not an error. A
-// broker without the route yields [ErrNotFound], or [ErrForbidden] if the token is read-only.
+// Findings asks the broker what is wrong. A database that is down is a finding and not an error.
 func (c *Client) Findings(ctx context.Context, options FindingsOptions) (FindingsReport, error) {
 	query := url.Values{}
 	if options.MaxLag != nil {

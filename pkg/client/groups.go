@@ -41,7 +41,7 @@ type Group struct {
 	Conflation    bool  `json:"conflation"`
 	TotalConsumed int64 `json:"totalConsumed"`
 	// Consumers is "polling" if a pop arrived or waited in the last 15 seconds, else "busy" if a lease
-	// is live, else "none". An older broker leaves it empty.
+	// is live, else "none".
 	Consumers string `json:"consumers"`
 	// LastPollAt is zero if the group has not polled for a week.
 	LastPollAt time.Time `json:"lastPollAt"`

@@ -37,8 +37,7 @@ type Outgoing struct {
 
 // Message is a message that a pop delivered.
 type Message struct {
-	ID string `json:"id"`
-	// Queue is empty only in a pop by labels from a broker of an earlier release.
+	ID            string            `json:"id"`
 	Queue         string            `json:"queue,omitempty"`
 	Partition     string            `json:"partition"`
 	PartitionID   string            `json:"partitionId"`
@@ -57,7 +56,7 @@ type Message struct {
 	// DeliveryAttempt counts the deliveries of a batch that began with the same message, from 1.
 	DeliveryAttempt int `json:"deliveryAttempt"`
 	// Attempt counts the attempts of this message, from 1. It rises with each retry that the message uses, and
-	// with each crash that maxDeliveries counts against it. A broker of an earlier release gives DeliveryAttempt.
+	// with each crash that maxDeliveries counts against it.
 	Attempt int `json:"attempt,omitempty"`
 	// Suspect reports that the message may have crashed a consumer, in a queue with maxDeliveries. A [Consumer]
 	// handles it alone.
@@ -65,8 +64,6 @@ type Message struct {
 
 	// claim is set if a Consumer delivered the message.
 	claim claimPosition
-	// noOffset reports that Offset is 0 only because a broker of schema generation 5 sends none.
-	noOffset bool
 }
 
 // Decode decodes the payload into value, like json.Unmarshal. But an interface gets an integer beyond 2^53 as a
@@ -174,8 +171,7 @@ func (i pushItem) appendJSON(b []byte) []byte {
 	case i.delay > 0:
 		b = strconv.AppendInt(append(b, `,"delayMs":`...), roundUp(i.delay, time.Millisecond), 10)
 	case !i.deliverAt.IsZero():
-		// Earlier releases would ignore deliverAt and deliver at once. They reject delayMs.
-		b = appendString(append(b, `,"delayMs":null,"deliverAt":`...), i.deliverAt.UTC().Format(time.RFC3339Nano))
+		b = appendString(append(b, `,"deliverAt":`...), i.deliverAt.UTC().Format(time.RFC3339Nano))
 	}
 	return appendContent(append(b, ','), i.headers, i.payload)
 }

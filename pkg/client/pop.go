@@ -93,25 +93,9 @@ func (c *Client) Pop(ctx context.Context, options PopOptions) (*Batch, error) {
 
 // fetchBatch sends a pop, and tells a missing offset from the offset 0.
 func (c *Client) fetchBatch(ctx context.Context, request Request) (*Batch, error) {
-	var response struct {
-		Batch
-		Messages []*struct {
-			Message
-			Offset *int64 `json:"offset"`
-		} `json:"messages"`
-	}
-	if err := c.Do(ctx, request, &response); err != nil {
+	var batch Batch
+	if err := c.Do(ctx, request, &batch); err != nil {
 		return nil, err
-	}
-	batch := response.Batch
-	if response.Messages != nil {
-		batch.Messages = make([]*Message, len(response.Messages))
-	}
-	for i, m := range response.Messages {
-		if m.noOffset = m.Offset == nil; !m.noOffset {
-			m.Message.Offset = *m.Offset
-		}
-		batch.Messages[i] = &m.Message
 	}
 	return &batch, nil
 }

@@ -113,10 +113,7 @@ func (c *Client) attempt(ctx context.Context, r Request, body []byte) ([]byte, e
 		return nil, err
 	}
 	for _, warning := range response.Header.Values("Queen-Warning") {
-		// An earlier release says this about every pop of a Consumer, whose user can do nothing about it.
-		if warning != `unknown parameter "concurrent" is ignored` {
-			c.log.WarnContext(ctx, "queen: the broker warns about a request", "path", r.Path, "warning", warning)
-		}
+		c.log.WarnContext(ctx, "queen: the broker warns about a request", "path", r.Path, "warning", warning)
 	}
 	switch {
 	case response.StatusCode >= http.StatusMultipleChoices:

@@ -50,7 +50,7 @@ type CycleResult struct {
 // [ErrStateConflict], [ErrNotFound] or [ErrInvalid].
 type CycleError struct {
 	Code, Message string
-	// AckCode says why the ack was rejected, if Code is ack_rejected. A broker of an earlier release leaves it empty.
+	// AckCode says why the ack was rejected, if Code is ack_rejected.
 	AckCode AckCode
 }
 
@@ -154,11 +154,10 @@ func (c Cycle) addAck(members map[string]any) error {
 		status = AckRetry
 	}
 	members["partition_id"], members["consumer_group"], members["release_lease"] = last.PartitionID, last.Group, !c.KeepLease
-	ack := map[string]any{"leaseId": last.LeaseID, "status": status, "count": len(c.Source), "transactionId": last.TransactionID}
-	if !last.noOffset {
-		ack["offset"] = last.Offset // the id can occur again later in the batch
+	members["ack"] = map[string]any{
+		"leaseId": last.LeaseID, "status": status, "count": len(c.Source), "transactionId": last.TransactionID,
+		"offset": last.Offset, // the id can occur again later in the batch
 	}
-	members["ack"] = ack
 	return nil
 }
 

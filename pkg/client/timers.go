@@ -40,7 +40,7 @@ func (o TimerSet) timerMembers(ctx context.Context, c *Client) (map[string]any, 
 	}
 	m := map[string]any{
 		"op": "schedule", "queue": item.queue, "timerKey": o.Key, "partition": item.partition, "txn": item.transactionID,
-		"delayMs": roundUp(max(o.Delay, 0), time.Millisecond), "payload": []byte(item.payload), // base64 in JSON
+		"delayMs": roundUp(max(o.Delay, 0), time.Millisecond), "payload": []byte(item.payload), // in base64, because encoding/json would reformat it
 	}
 	if len(item.headers) > 0 {
 		m["headers"] = item.headers
@@ -94,11 +94,9 @@ type TimerResult struct {
 // ErrTimerTooLate means that a timer is being fired, so it can no longer be cancelled.
 var ErrTimerTooLate = errors.New("the timer is being fired and can no longer be changed")
 
-// SetTimer schedules a message. Timers fire only while a sweeper runs. Only releases up to 0.3.0 return
-// [ErrTimerTooLate] for it.
+// SetTimer schedules a message. Timers fire only while a sweeper runs.
 func (c *Client) SetTimer(ctx context.Context, timer TimerSet) (TimerResult, error) {
-	result, err := only(c.ApplyTimers(ctx, timer))
-	return result, cmp.Or(err, result.tooLate())
+	return only(c.ApplyTimers(ctx, timer))
 }
 
 // CancelTimer cancels a timer, or returns [ErrTimerTooLate]. The status is [TimerAbsent] if there is none.
@@ -109,14 +107,10 @@ func (c *Client) CancelTimer(ctx context.Context, queue, key string) (TimerResul
 		return TimerResult{}, err
 	}
 	result, err := decodeResult[TimerResult](raw)
-	return result, cmp.Or(err, result.tooLate())
-}
-
-func (r TimerResult) tooLate() error {
-	if r.Status == TimerTooLate {
-		return ErrTimerTooLate
+	if err == nil && result.Status == TimerTooLate {
+		err = ErrTimerTooLate
 	}
-	return nil
+	return result, err
 }
 
 // ApplyTimers runs up to 256 operations in one database transaction, one for each timer. Check OK

@@ -50,7 +50,7 @@ type RollbackError struct {
 	Message string `json:"error"`
 	Detail  string `json:"detail"`
 	// AckCode says why an ack was rejected. Beside kv_precondition, it reports that an ack had been applied
-	// before. A broker of an earlier release leaves it empty.
+	// before.
 	AckCode AckCode `json:"code,omitempty"`
 	// KeyIndex is the position of the required write among the key operations, and KeyReason says
 	// why it was not applied. Version and Value are the key's current ones. All four are set only if

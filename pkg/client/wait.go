@@ -52,7 +52,7 @@ func (c *Client) Wait(ctx context.Context, queue, group string, o WaitOptions) (
 	case o.Partition != "" || o.Offset != nil:
 		return "", invalid("a wait takes either Message, or Partition and Offset")
 	case m.PartitionID == "":
-		return "", invalid("the message has no offset to wait for, because it is buffered or delayed, has failed, or went to an older broker")
+		return "", invalid("the message has no offset to wait for, because it is buffered or delayed, or has failed")
 	default:
 		body.PartitionID, body.Offset = m.PartitionID, &m.Offset
 	}

@@ -15,8 +15,6 @@ const OPTIONS_RETRY_MS = 500;
 interface AckResult {
   success: boolean;
   code?: string;
-  error?: string;
-  detail?: string;
   halted?: boolean;
   dlq?: boolean;
 }
@@ -95,8 +93,7 @@ export class AckWriter {
       this.settings.log("error", text, { transactionId, offset });
     }
     if (result.success) return false;
-    // Earlier releases send no code, and give a failure of the database a detail.
-    if (result.code ? result.code === "unavailable" : result.detail) return true;
+    if (result.code === "unavailable") return true;
     // Before the expiry, the usual cause is a handler's own ack, or a repeat after a lost response.
     if (lease && now() > lease.expires && !lease.reportedLate) {
       lease.reportedLate = true;

@@ -56,7 +56,7 @@ export function ackOf({ partitionId, transactionId, offset, leaseId }: Popped, s
   return { partitionId, transactionId, offset, leaseId, status };
 }
 
-/** A broker omits `attempt` on a first delivery, and earlier releases always do. */
+/** A broker omits `attempt` on a first delivery. */
 export const attemptOf = (popped: Popped): number => popped.attempt ?? popped.deliveryAttempt ?? 1;
 
 /** Where a message came from. */

@@ -32,7 +32,7 @@ export interface Outgoing {
     partition: string;
     transactionId: string;
     headers?: Record<string, string>;
-    delayMs?: number | null;
+    delayMs?: number;
     deliverAt?: string;
   };
   payload: string;
@@ -72,8 +72,6 @@ export function prepare(
   };
   if (options.deliverAt != null) {
     if (options.delayMs != null) throw new InvalidInputError("give either delayMs or deliverAt, not both");
-    // Earlier brokers would ignore deliverAt and deliver at once. They reject delayMs, even if it is null.
-    members.delayMs = null;
     members.deliverAt = checkDate("deliverAt", options.deliverAt);
   } else if (options.delayMs != null) {
     members.delayMs = checkDelay("delayMs", options.delayMs) || undefined;

@@ -17,10 +17,9 @@ export interface Recorded {
   deliverAt?: Date;
 }
 
-interface Item extends Omit<Recorded, "data" | "delayMs" | "deliverAt"> {
+interface Item extends Omit<Recorded, "data" | "deliverAt"> {
   type?: string;
   payload: unknown;
-  delayMs?: number | null;
   deliverAt?: string;
 }
 
@@ -123,8 +122,8 @@ export class Recorder extends Queen {
       this.operations.push(timer);
       return { status: existed ? "cancelled" : "absent" };
     }
-    const bytes = Uint8Array.from(atob(String(timer.payload)), (char) => char.charCodeAt(0));
-    this.operations.push({ ...timer, payload: decode(new TextDecoder().decode(bytes)) });
+    const { payloadJson, ...members } = timer;
+    this.operations.push({ ...members, payload: payloadJson });
     this.#timers.add(name);
     const deliverAt = new Date(Date.now() + Number(timer.delayMs));
     return { ok: true, status: existed ? "rescheduled" : "scheduled", deliverAt };

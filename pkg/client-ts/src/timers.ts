@@ -47,12 +47,9 @@ export interface Schedule {
   lastError: string | null;
 }
 
-/** The payload is sent in base64, because earlier releases have no other form. */
 export function timerOperation(queue: string, key: string, data: unknown, options: TimerOptions): string {
   const { members, payload } = prepare("setTimer", [...MESSAGE_OPTIONS, "delayMs"], queue, data, options);
-  let bytes = "";
-  for (const byte of new TextEncoder().encode(payload)) bytes += String.fromCharCode(byte);
-  return JSON.stringify({
+  const operation = {
     op: "schedule",
     queue: members.queue,
     timerKey: checkName("the key", key),
@@ -60,8 +57,8 @@ export function timerOperation(queue: string, key: string, data: unknown, option
     txn: members.transactionId,
     headers: members.headers,
     delayMs: checkDelay("delayMs", options.delayMs),
-    payload: btoa(bytes),
-  });
+  };
+  return withMember(operation, "payloadJson", payload);
 }
 
 export function scheduleBody(queue: string, data: unknown, options: ScheduleOptions): string {

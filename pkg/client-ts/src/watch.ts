@@ -84,7 +84,7 @@ export class Watcher {
       claims.forEach((claim, i) => this.claims.has(claim) && applyState(claim, json.states[i]));
       this.unchecked = false;
     } catch (error) {
-      // Pops and renewals report outages. Other errors come from an earlier release or a proxy.
+      // Pops and renewals report outages. Other errors come from a proxy that does not pass the route on.
       this.unchecked = !(error instanceof UnavailableError);
     }
   }

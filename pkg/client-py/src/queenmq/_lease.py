@@ -123,8 +123,7 @@ class AckWriter:
             self._settings.log("error", text, transaction_id=ack["transactionId"], offset=ack["offset"])
         if result["success"]:
             return False
-        # Earlier releases send no code, and give a failure of the database a detail.
-        if result["code"] == "unavailable" if result.get("code") else result.get("detail"):
+        if result.get("code") == "unavailable":
             return True
         # Before the expiry, the usual cause is a handler's own ack, or a repeat after a lost response.
         if lease and monotonic() > lease.expires and not lease.reported_late:

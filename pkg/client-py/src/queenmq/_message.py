@@ -37,7 +37,7 @@ def ack_of(popped: Popped, status: str) -> Ack:
 
 
 def attempt_of(popped: Popped) -> int:
-    # A broker omits the attempt on a first delivery, and earlier releases always do.
+    # A broker omits the attempt on a first delivery.
     return int(popped.get("attempt") or popped.get("deliveryAttempt") or 1)
 
 

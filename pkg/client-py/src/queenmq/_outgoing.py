@@ -95,8 +95,7 @@ def prepare(
     if deliver_at is not None:
         if delay is not None:
             raise InvalidInputError("give either delay or deliver_at, not both")
-        # Earlier brokers would ignore deliverAt and deliver at once. They reject delayMs, even if it is null.
-        members |= {"delayMs": None, "deliverAt": check.instant("deliver_at", deliver_at)}
+        members["deliverAt"] = check.instant("deliver_at", deliver_at)
     elif delay is not None and (delay_ms := check.delay_ms("delay", delay)):
         members["delayMs"] = delay_ms
     return Outgoing(members, encode(data), given_id is None)

@@ -6,7 +6,6 @@ import itertools
 import math
 import threading
 import uuid
-from base64 import b64decode
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
@@ -124,7 +123,8 @@ class _Recording(httpx.BaseTransport):
             self.operations.append(timer)
             self._timers.discard(name)
             return {"status": "cancelled" if existed else "absent"}
-        self.operations.append(timer | {"payload": decode(b64decode(timer["payload"]).decode())})
+        timer["payload"] = timer.pop("payloadJson")
+        self.operations.append(timer)
         self._timers.add(name)
         due = check.instant(
             "the delay", datetime.now(timezone.utc) + timedelta(milliseconds=min(timer["delayMs"], 1e14))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from base64 import b64encode
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
@@ -10,7 +9,7 @@ from typing import Any, Literal, TypedDict
 
 from . import _check as check
 from ._errors import InvalidInputError
-from ._json import encode, parse_time, present, with_member
+from ._json import parse_time, present, with_member
 from ._outgoing import MESSAGE_OPTIONS, MessageOptions, prepare
 
 
@@ -58,8 +57,7 @@ def timer_operation(queue: str, key: check.Name, data: object, delay: check.Seco
     members, payload, _ = prepare("set_timer", ("delay", *MESSAGE_OPTIONS), queue, data, options)
     members["txn"] = members.pop("transactionId")
     timer = {"op": "schedule", "timerKey": check.name("the key", key), "delayMs": check.delay_ms("delay", delay)}
-    # Earlier releases take a payload only in base64.
-    return encode(members | timer | {"payload": b64encode(payload.encode()).decode()})
+    return with_member(members | timer, "payloadJson", payload)
 
 
 def schedule_body(queue: str, data: object, options: ScheduleOptions) -> str:

@@ -112,7 +112,7 @@ class Watch:
                     claim.apply_state(state)
             dispatcher.unchecked = False
         except QueenError as error:
-            # Pops and renewals report outages. Other errors come from an earlier release or a proxy.
+            # Pops and renewals report outages. Other errors come from a proxy that does not pass the route on.
             dispatcher.unchecked = not isinstance(error, UnavailableError)
         self._check_at = monotonic() + _CHECK_INTERVAL
 

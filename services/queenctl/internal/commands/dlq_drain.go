@@ -3,7 +3,6 @@ package commands
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -79,9 +78,7 @@ func (a *app) drainWindow(ctx context.Context, filter client.DeadLetterFilter, w
 		if !dryRun {
 			one, err = a.client.DeleteDeadLetter(ctx, found.ID)
 		}
-		if errors.Is(err, client.ErrNotFound) {
-			return deleted, usagef("--limit and --offset need a newer broker; select with --from and --to instead")
-		} else if err != nil {
+		if err != nil {
 			return deleted, err
 		}
 		deleted += one.Deleted

@@ -53,12 +53,10 @@ For the messages of a queue, see "queenctl export", and for its webhooks "webhoo
 func (a *app) definitions(ctx context.Context, names []string, filter client.QueueFilter) (definitions []any, err error) {
 	err = a.eachQueue(ctx, names, filter, func(queue client.Queue) error {
 		definition, err := manifest.Define(ctx, a.client, queue)
-		definitions = append(definitions, definition)
-		if isUnknownRoute(err) {
-			a.out.Warnf("only the native options of the SQS queue %q are exported, because the broker is too old to show its attributes", queue.Name)
-		} else if err != nil {
+		if err != nil {
 			return err
 		}
+		definitions = append(definitions, definition)
 		groups, err := manifest.DefineLimits(ctx, a.client, queue.Name)
 		for _, group := range groups {
 			definitions = append(definitions, group)

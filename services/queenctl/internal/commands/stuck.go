@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/tidwall/gjson"
 
 	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
@@ -167,9 +166,6 @@ func (a *app) resume(ctx context.Context, scope client.Scope, waiting bool) erro
 		if err := a.checkNames(ctx, scope); err != nil {
 			return err
 		}
-	}
-	if waiting && !gjson.GetBytes(resumed.Raw, "waitsEnded").Exists() {
-		return usagef("the broker is too old for --waiting, and has ended only pauses and halts; resume each waiting partition with --partition")
 	}
 	a.warnIfAny(resumed.Warning)
 	if resumed.Paused {

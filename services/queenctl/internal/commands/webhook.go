@@ -31,7 +31,7 @@ func (a *app) completeWebhooks(cmd *cobra.Command, args []string, prefix string)
 	return a.completeNamesAt(cmd, "/api/v1/webhooks", queryOf("queue", args[0], "limit", completionLimit), "webhooks.#.group", prefix)
 }
 
-// isMissingWebhook tells the 404 for a webhook from that of a broker which is too old to have any.
+// isMissingWebhook tells the 404 for a webhook from the 404 for a wrong path in the broker's URL.
 func isMissingWebhook(err error) bool {
 	return errors.Is(err, client.ErrNotFound) && !isUnknownRoute(err)
 }

@@ -92,8 +92,6 @@ func (e *exam) token(ctx context.Context) {
 			"The broker needs a tenant in every request.")
 	case errors.Is(err, client.ErrUnauthenticated), errors.Is(err, client.ErrForbidden), errors.Is(err, client.ErrToken), errors.Is(err, client.ErrInvalid):
 		e.add(Error, newToken, "The token is missing or not accepted: %v", err)
-	case errors.Is(err, client.ErrNotFound), err == nil && me.Roles == nil:
-		// The broker is too old to name roles, which the request for its findings reports.
 	case err != nil:
 		e.fail(err)
 	case !slices.ContainsFunc(me.Roles, func(role string) bool { return role != "write-only" }):

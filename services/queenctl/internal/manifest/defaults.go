@@ -26,10 +26,7 @@ func Overlay(options client.QueueOptions, changes ...client.QueueOptions) (resul
 // effectiveDefaults returns every option as a queue gets it if its document omits it.
 func effectiveDefaults(ctx context.Context, c *client.Client) (map[string]any, error) {
 	defaults, err := c.QueueDefaults(ctx)
-	// An older broker has no defaults, and rejects an unknown route as forbidden if the token may not write.
-	if errors.Is(err, client.ErrNotFound) || errors.Is(err, client.ErrForbidden) {
-		return withBuiltIn(nil), nil
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	return allOptions(defaults.Effective)

@@ -46,7 +46,7 @@ func withoutDefaultBursts(l client.Limits) client.Limits {
 }
 
 func (s *Step) planLimits(ctx context.Context, c *client.Client) error {
-	// The queue may come from the same file. For a broker without this route, the apply reports the error.
+	// The queue may come from the same file.
 	present, err := c.Limits(ctx, s.Queue, s.Name)
 	if err != nil && !errors.Is(err, client.ErrNotFound) {
 		return err
@@ -90,7 +90,7 @@ type GroupDefinition struct {
 // DefineLimits returns a document for each group of a queue that has rate limits.
 func DefineLimits(ctx context.Context, c *client.Client, queue string) (definitions []GroupDefinition, _ error) {
 	for group, err := range c.Groups(ctx, client.GroupFilter{Queue: queue, Sort: "name"}) {
-		if err != nil && !errors.Is(err, client.ErrNotFound) { // an old broker has neither this list nor limits
+		if err != nil {
 			return nil, err
 		}
 		if group.Limits != (client.Limits{}) {

@@ -1,7 +1,6 @@
 package queenctl_test
 
 import (
-	"net/http"
 	"os"
 	"strings"
 	"testing"
@@ -84,9 +83,6 @@ func TestApplyAndExportUnderDefaults(t *testing.T) {
 		}
 	}
 	require.Equal(t, "changed changed", results(c, "[{name: bare}, {kind: QueueDefaults}]"))
-
-	older := plain.proxy(t, "/api/v1/queue-defaults", func(w http.ResponseWriter, r *http.Request, _ http.Handler) { http.NotFound(w, r) })
-	require.Equal(t, "unchanged", results(plain.with("QUEEN_SERVER="+older), "{name: plain, config: {retryLimit: 3, retryDelay: 0, retryBackoff: 1}}"))
 }
 
 func TestTheManualsExampleCanBeAppliedAgain(t *testing.T) {

@@ -2,9 +2,6 @@ package queenctl_test
 
 import (
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -41,15 +38,6 @@ func TestChecklistPassesOnlyWhenAllOfItHasRun(t *testing.T) {
 
 	newCtl(t, c.broker, harness.Tenant()).awaitFindings(t, 1, "--production", "may not run all of the checklist", "New queues never delete")
 
-	// An earlier broker ignores the parameter.
-	target, err := url.Parse(c.broker.URL)
-	require.NoError(t, err)
-	earlier := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
-		r.SetURL(target)
-		r.Out.URL.RawQuery = ""
-	}})
-	t.Cleanup(earlier.Close)
-	c.awaitFindings(t, 1, "--production --server "+earlier.URL, "has no checklist")
 	require.Equal(t, http.StatusBadRequest, c.Get(t, "/api/v1/findings?production=perhaps").Status)
 
 	inst.Each[1].Terminate(t)

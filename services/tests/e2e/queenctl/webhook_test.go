@@ -149,11 +149,11 @@ func TestWebhookCommandsSayWhyTheyAreUnavailable(t *testing.T) {
 	c.run(t, "name: q\n---\n"+webhookDocument(url, ""), "apply", "-f", "-").exits(t, 1, "QUEEN_WEBHOOK_ALLOW", "nothing was changed")
 
 	c.PushTogether(t, "q", "p", 1)
-	old := c.proxy(t, "/api/v1/webhooks/", func(w http.ResponseWriter, r *http.Request, broker http.Handler) {
+	wrongPath := c.proxy(t, "/api/v1/webhooks/", func(w http.ResponseWriter, r *http.Request, broker http.Handler) {
 		r.URL.Path = "/api/v1/unknown"
 		broker.ServeHTTP(w, r)
 	})
-	c.run(t, "", "webhook", "get", "q", "g", "--server", old).exits(t, 1, "too old")
+	c.run(t, "", "webhook", "get", "q", "g", "--server", wrongPath).exits(t, 1, "path in its URL")
 	reader := c.proxy(t, "/auth/me", func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
 		_, _ = io.WriteString(w, `{"roles":["read-only"]}`)
 	})

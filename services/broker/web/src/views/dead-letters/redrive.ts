@@ -8,13 +8,8 @@ const messagesPerCall = 10_000;
 
 export type Redriven = Pick<Schema<"Redriven">, "replayed" | "alreadyReplayed" | "remaining" | "skipped" | "onlyGroup">;
 
-async function call(selection: Selection, target: Target, dryRun: boolean): Promise<Redriven> {
-  const result = await api.post("/api/v1/dlq/redrive", {
-    body: { ...parameters(selection), ...target, dryRun, limit: messagesPerCall },
-  });
-  if (target.onlyGroup && !result.onlyGroup)
-    throw new Error("A broker of an earlier release responded, which redrives to every group.");
-  return result;
+function call(selection: Selection, target: Target, dryRun: boolean): Promise<Redriven> {
+  return api.post("/api/v1/dlq/redrive", { body: { ...parameters(selection), ...target, dryRun, limit: messagesPerCall } });
 }
 
 /** Counts what `redrive` would do. */

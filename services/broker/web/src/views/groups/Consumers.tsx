@@ -20,8 +20,6 @@ function describe({ consumers, pending }: GroupSummary): { text: string; tone: T
 }
 
 export function ConsumersBadge({ group }: { group: GroupSummary }) {
-  // During an upgrade, a broker of the earlier release may respond without this member.
-  if (!group.consumers) return <>–</>;
   const { text, tone, meaning } = describe(group);
   return (
     <span title={meaning}>
@@ -31,7 +29,6 @@ export function ConsumersBadge({ group }: { group: GroupSummary }) {
 }
 
 export function ConsumersStat({ group }: { group: GroupSummary }) {
-  if (!group.consumers) return null;
   const { text, tone } = describe(group);
   const lastPoll = group.lastPollAt ? (
     <>

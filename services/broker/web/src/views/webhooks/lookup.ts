@@ -24,10 +24,9 @@ export async function webhooksOf({ queue, group }: { queue?: string; group?: str
   const found: Webhook[] = [];
   let after: string | undefined;
   do {
-    // During an upgrade, a broker of the earlier release may respond, which lacks this route.
-    const page = await api.get("/api/v1/webhooks", { query: { queue, after, limit: 1000 } }).catch(nullIfMissing);
-    found.push(...(page?.webhooks ?? []));
-    after = page?.next ?? undefined;
+    const page = await api.get("/api/v1/webhooks", { query: { queue, after, limit: 1000 } });
+    found.push(...page.webhooks);
+    after = page.next ?? undefined;
   } while (after);
   return found.filter((webhook) => group === undefined || webhook.group === group);
 }
