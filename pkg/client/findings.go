@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -49,7 +50,7 @@ type FindingsReport struct {
 	Status string `json:"status"`
 	// CheckedAt is when the oldest part of the report was read.
 	CheckedAt time.Time `json:"checkedAt"`
-	// Findings has the errors first.
+	// Findings has the errors, and then the warnings.
 	Findings []Finding `json:"findings"`
 	// Suggestions are about settings that can hurt later. Like Notes, they do not affect Status.
 	Suggestions []Finding `json:"suggestions"`
@@ -82,6 +83,10 @@ func (c *Client) Findings(ctx context.Context, options FindingsOptions) (Finding
 	report, err := callFor[FindingsReport](ctx, c, Request{Path: "/api/v1/findings", Query: query})
 	if err == nil && report.Findings == nil {
 		return FindingsReport{}, errors.New("the response to GET /api/v1/findings is not that of a Queen broker")
+	}
+	// The broker lists suggestions last, and programs take each element of Findings for a fault.
+	if i := slices.IndexFunc(report.Findings, func(f Finding) bool { return f.Severity == "info" }); i >= 0 {
+		report.Findings, report.Suggestions = report.Findings[:i:i], report.Findings[i:]
 	}
 	return report, err
 }

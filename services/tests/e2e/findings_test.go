@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,9 +14,13 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
+type finding struct{ Check, Kind, Severity, Problem, Detail, Advice, Queue, ConsumerGroup, Partition string }
+
 type findingsReport struct {
-	Status                         string
-	Findings, Suggestions          []struct{ Check, Kind, Severity, Problem, Detail, Advice, Queue, ConsumerGroup, Partition string }
+	Status   string
+	Findings []finding
+	// Suggestions is the end of the response's findings, from the first with the severity info.
+	Suggestions                    []finding `json:"-"`
 	Notes, Passed, Skipped, Failed []string
 }
 
@@ -34,6 +39,9 @@ func readFindings(t *testing.T, c *harness.Client, query string) (r findingsRepo
 	response := c.Get(t, "/api/v1/findings?"+query)
 	require.Equal(t, http.StatusOK, response.Status, response)
 	response.Into(t, &r)
+	if i := slices.IndexFunc(r.Findings, func(f finding) bool { return f.Severity == "info" }); i >= 0 {
+		r.Findings, r.Suggestions = r.Findings[:i], r.Findings[i:]
+	}
 	return r
 }
 

@@ -61,7 +61,7 @@ func TestEveryWayToCreateAQueueAppliesTheDefaults(t *testing.T) {
 	requireOptions(t, b.Client, "before", object{"retryDelay": 0, "maxDeliveries": 0})
 
 	report := freshFindings(t, b.Client, "")
-	require.Empty(t, report.kinds("retries"), "released programs take each of these for a fault")
+	require.Empty(t, report.kinds("retries"), "it is only a suggestion")
 	require.Len(t, report.Suggestions, 1)
 	require.Equal(t, []string{"no-retry-delay", "before"}, []string{report.Suggestions[0].Kind, report.Suggestions[0].Queue})
 	require.Equal(t, http.StatusOK, b.Delete(t, defaultsPath).Status)

@@ -8583,19 +8583,15 @@ components:
         version: {type: string}
     Findings:
       type: object
-      required: [status, checkedAt, findings, suggestions, notes, passed, skipped, failed]
+      required: [status, checkedAt, findings, notes, passed, skipped, failed]
       properties:
         status:
           enum: [ok, warning, unknown, error]
-          description: The worst severity, or `unknown` if a check failed and the others found no error.
+          description: The worst severity above `info`, or `unknown` if a check failed and the others found no error.
         checkedAt: {type: string, format: date-time, description: When the oldest part of the report was read.}
-        suggestions:
-          type: array
-          description: Findings with the severity `info`, about settings that can hurt later. They do not affect the status.
-          items: {$ref: '#/components/schemas/Finding'}
         findings:
           type: array
-          description: Errors come first. A check lists ten findings at most, and one of the kind `more` counts the others.
+          description: The worst come first. A check lists ten findings at most, and one of the kind `more` counts the others.
           items: {$ref: '#/components/schemas/Finding'}
         notes: {type: array, items: {type: string}, description: Remarks that do not affect the status.}
         passed: {type: array, items: {$ref: '#/components/schemas/Check'}, description: The checks that found nothing.}
@@ -8617,7 +8613,7 @@ components:
           enum: [spool, database, maintenance, switch, no-statistics, old-statistics, overdue, stuck, halted, paused, lagging,
             unread, failing, unassigned, full, dead-letters, no-retention, past-retention, dead-rows, session, encryption,
             suspended, suspending, unfinished-split, disk-full, row-security, durability, expiring, no-retry-delay, production, check-failed, more]
-        severity: {enum: [info, warning, error], description: 'An error means that messages do not flow, or that the check failed. Only `suggestions` have `info`.'}
+        severity: {enum: [info, warning, error], description: 'An error means that messages do not flow, or that the check failed. `info` is a suggestion about a setting that can hurt later.'}
         problem: {type: string}
         detail: {type: string, description: 'More about the problem, such as the error that halted a partition.'}
         advice: {type: string, description: What to do. Commands are in backquotes.}

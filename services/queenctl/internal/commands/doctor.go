@@ -51,10 +51,11 @@ Exit codes: 0 no findings, 1 only warnings or a wrong configuration, 2 errors,
 				return err
 			}
 			// The findings decide the exit code even if the reader of the output has gone.
-			if err := a.printReport(report); len(report.Findings) == 0 {
+			if err := a.printReport(report); report.Status == doctor.OK {
 				return err
 			}
-			return withExit(doctorExit(report.Findings[0]), errors.New("doctor has "+output.Counted(len(report.Findings), "finding")))
+			faults := slices.DeleteFunc(report.Findings, func(f client.Finding) bool { return f.Severity == doctor.Info })
+			return withExit(doctorExit(faults[0]), errors.New("doctor has "+output.Counted(len(faults), "finding")))
 		},
 	}
 	f := cmd.Flags()
@@ -86,7 +87,7 @@ func (a *app) printReport(report doctor.Report) error {
 			fmt.Fprintf(&text, "%s %s\n", a.out.Paint(output.StateColor(label), fmt.Sprintf("%-8s", label)), output.Escape(content))
 		}
 	}
-	for _, finding := range slices.Concat(report.Findings, report.Suggestions) {
+	for _, finding := range report.Findings {
 		line(finding.Severity, finding.Check+": "+finding.Problem)
 		line("", finding.Detail)
 		line("", finding.Advice)
@@ -99,7 +100,7 @@ func (a *app) printReport(report doctor.Report) error {
 	if len(report.Skipped) > 0 {
 		line("skipped", strings.Join(report.Skipped, ", ")+" (these need an admin token for all queues of the default tenant)")
 	}
-	if len(report.Findings) == 0 {
+	if report.Status == doctor.OK {
 		text.WriteString("Nothing is wrong.\n")
 	}
 	_, err := io.WriteString(a.stdout, text.String())

@@ -28,10 +28,10 @@ func (e *exam) askBroker(ctx context.Context, options client.FindingsOptions) {
 	case err != nil:
 		e.fail(err)
 	default:
-		e.report.Findings = append(e.report.Findings, report.Findings...)
+		e.report.Findings = slices.Concat(e.report.Findings, report.Findings, report.Suggestions)
 		e.report.Passed = append(e.report.Passed, report.Passed...)
 		e.report.Notes = append(e.report.Notes, report.Notes...)
-		e.report.Suggestions, e.report.Skipped, e.report.Failed = report.Suggestions, report.Skipped, report.Failed
+		e.report.Skipped, e.report.Failed = report.Skipped, report.Failed
 		// A checklist that the broker did not finish must not look passed.
 		if options.Production && len(report.Skipped) > 0 {
 			e.check = "production"

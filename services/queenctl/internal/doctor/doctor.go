@@ -11,9 +11,10 @@ import (
 	"github.com/queenmq/queen/pkg/client"
 )
 
-// The severities. An error means that messages do not flow. A warning needs attention.
+// The severities. An error means that messages do not flow. A warning needs attention, and Info is a suggestion.
 const (
 	OK      = "ok"
+	Info    = "info"
 	Warning = "warning"
 	Error   = "error"
 )
@@ -24,16 +25,15 @@ const (
 	CheckToken         = "token"
 )
 
-// Report is the result of all checks. Its lists are those of [client.FindingsReport].
+// Report is the result of all checks. Its lists are those of the broker's report.
 type Report struct {
-	// Status is the worst severity, or OK.
-	Status      string           `json:"status"`
-	Findings    []client.Finding `json:"findings"`
-	Suggestions []client.Finding `json:"suggestions,omitempty"`
-	Notes       []string         `json:"notes"`
-	Passed      []string         `json:"passed"`
-	Skipped     []string         `json:"skipped"`
-	Failed      []string         `json:"failed"`
+	// Status is Error, Warning or OK.
+	Status   string           `json:"status"`
+	Findings []client.Finding `json:"findings"`
+	Notes    []string         `json:"notes"`
+	Passed   []string         `json:"passed"`
+	Skipped  []string         `json:"skipped"`
+	Failed   []string         `json:"failed"`
 }
 
 // Misconfigured returns the report for a configuration from which no client can be made.
@@ -79,9 +79,11 @@ func (e *exam) run(ctx context.Context, name string, check func(context.Context)
 }
 
 func (e *exam) finish() Report {
-	// Error sorts before Warning.
-	slices.SortStableFunc(e.report.Findings, func(a, b client.Finding) int { return cmp.Compare(a.Severity, b.Severity) })
-	if len(e.report.Findings) > 0 {
+	order := []string{Error, Warning, Info}
+	slices.SortStableFunc(e.report.Findings, func(a, b client.Finding) int {
+		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
+	})
+	if len(e.report.Findings) > 0 && e.report.Findings[0].Severity != Info {
 		e.report.Status = e.report.Findings[0].Severity
 	}
 	return e.report

@@ -97,9 +97,9 @@ func TestDoctorShowsAdviceWithoutFailing(t *testing.T) {
 	harness.StartMaintainer(t, c.broker.DB)
 	c.PushTogether(t, "orders", "p", 1)
 	c.awaitFindings(t, 0, "", "info ", "queenctl queue configure orders --retry-limit 10 --retry-delay 2s --retry-backoff 2", "Nothing is wrong.")
-	require.Len(t, c.ok(t, "doctor").object(t)["suggestions"], 1)
+	require.Len(t, c.ok(t, "doctor").object(t)["findings"], 1)
 	c.ok(t, "queue", "configure", "orders", "--retry-limit", "10", "--retry-delay", "2s", "--retry-backoff", "2")
-	require.Empty(t, c.ok(t, "doctor").object(t)["suggestions"])
+	require.Empty(t, c.ok(t, "doctor").object(t)["findings"])
 }
 
 func TestDoctorFindsAFullQueue(t *testing.T) {

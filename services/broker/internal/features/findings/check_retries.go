@@ -46,7 +46,7 @@ func (c *checker) expiring(ctx context.Context) (map[groupKey]bool, error) {
 	return found, err
 }
 
-// retries names the queues that use up the retries of a message at once. It is one finding, because all queues of an older release may.
+// retries names the queues that use up the retries of a message at once. It is one finding, because a default can give that to all queues.
 func (c *checker) retries(ctx context.Context) error {
 	type queues struct {
 		count int64

@@ -21,8 +21,7 @@ const (
 	OK = "ok"
 )
 
-// Info is the severity of a suggestion. Those have a list of their own, because programs such as the doctor of
-// release 0.3 take any element of Findings for a fault.
+// Info is the severity of a suggestion, which does not affect the status.
 const Info = "info"
 
 // The kinds of findings that any check can have.
@@ -52,18 +51,17 @@ type Finding struct {
 
 // Report is the result of all checks. The OpenAPI description documents its members.
 type Report struct {
-	Status      string    `json:"status"`
-	CheckedAt   string    `json:"checkedAt"`
-	Findings    []Finding `json:"findings"`
-	Suggestions []Finding `json:"suggestions"`
-	Notes       []string  `json:"notes"`
-	Passed      []string  `json:"passed"`
-	Skipped     []string  `json:"skipped"`
-	Failed      []string  `json:"failed"`
+	Status    string    `json:"status"`
+	CheckedAt string    `json:"checkedAt"`
+	Findings  []Finding `json:"findings"`
+	Notes     []string  `json:"notes"`
+	Passed    []string  `json:"passed"`
+	Skipped   []string  `json:"skipped"`
+	Failed    []string  `json:"failed"`
 }
 
 func newReport() Report {
-	return Report{Findings: []Finding{}, Suggestions: []Finding{}, Notes: []string{}, Passed: []string{}, Skipped: []string{}, Failed: []string{}}
+	return Report{Findings: []Finding{}, Notes: []string{}, Passed: []string{}, Skipped: []string{}, Failed: []string{}}
 }
 
 // record adds the result of one check.
@@ -82,11 +80,8 @@ func (r *Report) record(check string, found []Finding, failed bool) {
 		})
 	}
 	for _, f := range found {
-		if f.Check = check; f.Severity == Info {
-			r.Suggestions = append(r.Suggestions, f)
-		} else {
-			r.Findings = append(r.Findings, f)
-		}
+		f.Check = check
+		r.Findings = append(r.Findings, f)
 	}
 }
 
@@ -99,7 +94,7 @@ func (r *Report) finish(checkedAt time.Time) {
 		r.Status = Error
 	case len(r.Failed) > 0:
 		r.Status = Unknown
-	case len(r.Findings) > 0:
+	case len(r.Findings) > 0 && r.Findings[0].Severity != Info:
 		r.Status = Warning
 	default:
 		r.Status = OK

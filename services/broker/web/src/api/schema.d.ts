@@ -6343,7 +6343,7 @@ export interface components {
         };
         Findings: {
             /**
-             * @description The worst severity, or `unknown` if a check failed and the others found no error.
+             * @description The worst severity above `info`, or `unknown` if a check failed and the others found no error.
              * @enum {unknown}
              */
             status: "ok" | "warning" | "unknown" | "error";
@@ -6352,9 +6352,7 @@ export interface components {
              * @description When the oldest part of the report was read.
              */
             checkedAt: string;
-            /** @description Findings with the severity `info`, about settings that can hurt later. They do not affect the status. */
-            suggestions: components["schemas"]["Finding"][];
-            /** @description Errors come first. A check lists ten findings at most, and one of the kind `more` counts the others. */
+            /** @description The worst come first. A check lists ten findings at most, and one of the kind `more` counts the others. */
             findings: components["schemas"]["Finding"][];
             /** @description Remarks that do not affect the status. */
             notes: string[];
@@ -6375,7 +6373,7 @@ export interface components {
              */
             kind: "spool" | "database" | "maintenance" | "switch" | "no-statistics" | "old-statistics" | "overdue" | "stuck" | "halted" | "paused" | "lagging" | "unread" | "failing" | "unassigned" | "full" | "dead-letters" | "no-retention" | "past-retention" | "dead-rows" | "session" | "encryption" | "suspended" | "suspending" | "unfinished-split" | "disk-full" | "row-security" | "durability" | "expiring" | "no-retry-delay" | "production" | "check-failed" | "more";
             /**
-             * @description An error means that messages do not flow, or that the check failed. Only `suggestions` have `info`.
+             * @description An error means that messages do not flow, or that the check failed. `info` is a suggestion about a setting that can hurt later.
              * @enum {unknown}
              */
             severity: "info" | "warning" | "error";

@@ -28,7 +28,8 @@ function headline(
   const unknown = "The state is unknown";
   if (failed) return ["neutral", unknown, "The last check failed, so there may be problems that are not listed."];
   if (!report) return ["neutral", "Checking…", "Waiting for the broker."];
-  const { status, findings } = report;
+  const { status } = report;
+  const findings = report.findings.filter(({ severity }) => severity !== "info");
   const atLeast = findings.some(({ kind }) => kind === "more") ? "At least " : "";
   const summary = `${atLeast}${counted(findings.length, "finding")}${findings.length > 1 ? ", the worst first" : ""}.`;
   if (status === "error") return ["bad", "Something is wrong", summary];
@@ -46,7 +47,7 @@ export function Verdict({
   const query = production ? { production } : {};
   const { data: report, at, error } = useQuery(() => api.get("/api/v1/findings", { query }), [production], 5);
   const [tone, title, sentence] = headline(report, error !== undefined, useIsOld(at), allWell);
-  const listed = [...(report?.findings ?? []), ...(report?.suggestions ?? [])];
+  const listed = report?.findings ?? [];
   const failed = report?.failed.map(checkTitle).join(", ");
   const skipped = report?.skipped.map(checkTitle).join(", ");
   const failure = error ? `The broker sent no findings. ${error.message}` : failed && `These checks failed: ${failed}.`;
