@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -15,11 +14,7 @@ import (
 	"github.com/queenmq/queen/services/queenctl/internal/watch"
 )
 
-const (
-	// defaultTailGroup is for the flags that need a group, if --cg names none. Earlier releases always read as it.
-	defaultTailGroup   = "queenctl-tail"
-	maxTailConcurrency = 64
-)
+const maxTailConcurrency = 64
 
 type tailFlags struct {
 	popFlags
@@ -44,8 +39,7 @@ It starts at the oldest message, or at --from.
 With --cg, it consumes as that group and acknowledges what it has printed, so the next
 run continues there. The group stays, holds back retention and counts towards maxSize
 until "cg delete". A group that exists needs --auto-ack or --yes, because its
-consumers lose those messages. --conflation and --auto-ack=false need a group, and
-use ` + defaultTailGroup + ` without --cg. So does a queue that already has that group.`,
+consumers lose those messages. --conflation and --auto-ack=false need --cg.`,
 		Example: `  queenctl tail orders --from end -f
   queenctl tail orders --from "10m ago" | jq .data
   queenctl tail orders --cg audit --auto-ack -n 100`,
@@ -92,21 +86,24 @@ func (a *app) tail(cmd *cobra.Command, args []string, flags *tailFlags) error {
 	if flags.noGroup {
 		return a.tailRecords(cmd, pop, flags)
 	}
-	if err := a.checkNames(cmd.Context(), client.Scope{Queue: pop.Queue}); err != nil {
-		return err
+	if pop.Group == "" && (pop.Conflation || !flags.autoAck) {
+		return usagef("--conflation and --auto-ack=false need a group; name one with --cg")
 	}
-	if pop.Group, err = a.chooseTailGroup(cmd, pop, flags); err != nil {
+	if err := a.checkNames(cmd.Context(), client.Scope{Queue: pop.Queue}); err != nil {
 		return err
 	}
 	if pop.Group == "" {
 		return a.look(cmd, pop, flags)
 	}
+	if err := a.checkTailGroup(cmd, pop, flags); err != nil {
+		return err
+	}
 	return endOfFollow(cmd.Context(), flags.follow, a.consume(cmd, pop, flags))
 }
 
-// chooseTailGroup returns the group to consume as, or "" to only look.
-func (a *app) chooseTailGroup(cmd *cobra.Command, pop client.PopOptions, flags *tailFlags) (string, error) {
-	scope := client.Scope{Queue: pop.Queue, Group: cmp.Or(pop.Group, defaultTailGroup)}
+// checkTailGroup keeps tail from taking the messages of an existing group by mistake.
+func (a *app) checkTailGroup(cmd *cobra.Command, pop client.PopOptions, flags *tailFlags) error {
+	scope := client.Scope{Queue: pop.Queue, Group: pop.Group}
 	found, err := a.groupScopes(cmd.Context(), scope.Queue, scope.Group)
 	if err == nil && pop.Queue == "" && len(found) > 0 {
 		var queues []string
@@ -118,16 +115,10 @@ func (a *app) chooseTailGroup(cmd *cobra.Command, pop client.PopOptions, flags *
 	if exists && (pop.FromNew || pop.FromOldest || !pop.From.IsZero()) {
 		a.out.Notef("group %q exists and continues where it was; to start elsewhere, use --no-group or \"cg seek\"", scope.Group)
 	}
-	switch {
-	case pop.Group == "" && !exists && !pop.Conflation && flags.autoAck:
-		return "", nil
-	case pop.Group == "": // a script may rely on the position that its last run left
-		a.warnIfAny("tail reads as the group " + defaultTailGroup + ", whose backlog holds back retention and counts towards maxSize; " +
-			"remove it with 'queenctl cg delete " + defaultTailGroup + " --queue " + cmp.Or(pop.Queue, "QUEUE") + " --yes'")
-	case exists && !cmd.Flags().Changed("auto-ack"):
-		return pop.Group, flags.confirm("acknowledge messages of %s, so that its consumers do not get them", describeScope(scope))
+	if exists && !cmd.Flags().Changed("auto-ack") {
+		return flags.confirm("acknowledge messages of %s, so that its consumers do not get them", describeScope(scope))
 	}
-	return scope.Group, nil
+	return nil
 }
 
 // consume is tail with a group.

@@ -10,6 +10,9 @@ import (
 	"github.com/queenmq/queen/services/queenctl/internal/watch"
 )
 
+// lookGroup is the group in the lines of look. With none, "ack --batch" would take them for the default group's.
+const lookGroup = "queenctl-tail"
+
 // browsingOf returns the read that prints what the pops of a new group would.
 func browsingOf(pop client.PopOptions, flags *tailFlags) browsing {
 	return browsing{
@@ -51,7 +54,7 @@ func (a *app) look(cmd *cobra.Command, pop client.PopOptions, flags *tailFlags) 
 			ID: r.ID, PartitionID: r.PartitionID, TraceID: r.TraceID, ProducerSub: r.ProducerSub,
 			Queue: r.Queue, Partition: r.Partition, TransactionID: r.TransactionID, Offset: r.Offset,
 			Data: r.Data, Headers: r.Headers, CreatedAt: r.CreatedAt, ReplayOf: r.ReplayOf, DeliveryAttempt: 1, Attempt: 1,
-			Group: defaultTailGroup, // with none, "ack --batch" would take the line for the default group's
+			Group: lookGroup,
 		}))
 	})
 	return endOfFollow(cmd.Context(), flags.follow, err)

@@ -72,7 +72,7 @@ their values. --filter replaces the whole filter.
 
 A new webhook needs --url. Unless you give it a secret, it gets a generated one, which
 is printed only this once. If its group exists, the webhook takes that over from its
-consumers, which needs --yes on a terminal. Otherwise, if the queue has messages,
+consumers, which needs --yes. Otherwise, if the queue has messages,
 --subscription-mode must say whether the webhook gets them.`,
 		Example: `  queenctl webhook set orders billing --url http://localhost:8080/orders
   queenctl webhook set orders billing --header-env Authorization=BILLING_AUTH --rate 50

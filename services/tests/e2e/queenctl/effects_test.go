@@ -40,10 +40,7 @@ func TestTailPrintsTheLinesOfAGroup(t *testing.T) {
 	looked, consumed := o.sh("tail orders", 0), o.sh("tail orders --cg queenctl-tail", 0)
 	require.Equal(t, slices.Sorted(slices.Values(consumed.lines())), slices.Sorted(slices.Values(looked.lines())))
 	require.Subset(t, slices.Collect(maps.Keys(o.sh("tail orders --no-group -n 1", 0).object(t))), []string{"offset", "data"})
-
-	// A script goes on at the position that an earlier release has left.
-	o.PushTogether(t, "orders", "b", 1)
-	require.Len(t, o.sh("tail orders", 0, "cg delete queenctl-tail").lines(), 1)
+	require.Len(t, o.sh("tail orders", 0).lines(), len(looked.lines()), "only --cg selects a group")
 }
 
 func TestTailFollowsQueuesThatAreCreatedLater(t *testing.T) {

@@ -108,7 +108,10 @@ func TestTailWithoutAutoAckLeavesTheLease(t *testing.T) {
 	t.Parallel()
 	c, queue := shared(t), unique("tail")
 	c.PushTogether(t, queue, "a", 3)
-	leased := c.ok(t, "tail", queue, "--auto-ack=false")
+	for _, flag := range []string{"--auto-ack=false", "--conflation"} {
+		c.run(t, "", "tail", queue, flag).exits(t, 1, "--cg")
+	}
+	leased := c.ok(t, "tail", queue, "--cg", "g", "--auto-ack=false")
 	require.Equal(t, "acked=3 rejected=0\n", c.run(t, leased.stdout, "ack", "--batch", "-", "-o", "table").exits(t, 0).stdout)
 }
 
