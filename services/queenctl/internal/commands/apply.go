@@ -125,7 +125,7 @@ func (a *app) runSteps(ctx context.Context, steps []manifest.Step, dryRun bool, 
 
 func (a *app) readManifest(file string) ([]manifest.Document, error) {
 	text, err := input.ReadFile(file, a.stdin)
-	if _, unreadable := errors.AsType[*fs.PathError](err); unreadable || input.IsEncoding(err) {
+	if _, unreadable := errors.AsType[*fs.PathError](err); unreadable || errors.Is(err, input.ErrEncoding) {
 		return nil, withExit(exitUsage, err)
 	} else if err != nil {
 		return nil, err

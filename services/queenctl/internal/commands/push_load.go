@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -44,7 +45,7 @@ func addLoadFlags(cmd *cobra.Command) *loadFlags {
 	flags, f := &loadFlags{}, cmd.Flags()
 	f.StringVarP(&flags.file, "file", "f", input.Stdin, "`file` to read, or - for standard input")
 	f.StringVar(&flags.format, "format", string(input.Detect), "`format` of the input: auto, jsonl, array or csv")
-	f.StringVar(&flags.encoding, "encoding", "", "`name` of the input's encoding, such as windows-1252 (default: UTF-8 or UTF-16)")
+	f.StringVar(&flags.encoding, "encoding", "", "`name` of the input's encoding, such as windows-1252 (default: UTF-8, or UTF-16 with a byte order mark)")
 	f.StringArrayVar(&flags.headers, "header", nil, "`name=value` to add to the headers of every message; may be repeated")
 	f.IntVar(&flags.options.Batch, "batch", defaultPushBatch, "most messages in one request")
 	f.IntVar(&flags.options.StartLine, "start-line", 1, "leave out the records that start before this line")
@@ -194,7 +195,7 @@ func (a *app) load(ctx context.Context, queue string, flags *loadFlags, next fun
 	switch {
 	case stop == nil:
 		return nil, err
-	case input.IsEncoding(stop):
+	case errors.Is(stop, input.ErrEncoding):
 		return stop, usagef("%w; save it as UTF-8, or name its --encoding, such as windows-1252", stop)
 	case stop.BadInput:
 		return stop, withExit(exitUsage, stop)

@@ -1,8 +1,10 @@
 package input
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
+	"encoding/csv"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,78 +18,66 @@ import (
 // delimiters are the separators that are detected. The first wins a tie.
 const delimiters = ",;\t|"
 
+var (
+	errQuote = errors.New(`extraneous or missing " in a field; put the field in quotes, and double those inside it`)
+
+	// quotedPart does not start after a letter or a digit, where a quote is an inch mark.
+	quotedPart = regexp.MustCompile(`(^|[^\pL\d])("[^"]*")+`)
+	// valuePattern matches what is usual in a row and rare as the name of a column: a text with digits and no
+	// letters, a time, a UUID, an address or a boolean.
+	valuePattern = regexp.MustCompile(`(?i)^(\PL*\d\PL*|\d{4}-\d\d-\d\d[t ]\d.*|[\da-f]{8}-[\da-f-]{27}|\S+@\S+\.\S+|\w+://\S+|true|false)$`)
+)
+
 // csvReader turns each row into an object with the header's names. Fields stay strings unless their
 // column is declared as JSON, because 007, 1.10 and 12,5 have no single reading as a number.
 type csvReader struct {
-	rows       *rowScanner
-	columns    []column
-	header     row
-	headerLine int
-	// detected says that nothing but a delimiter in the first line suggested that the text is CSV.
+	Options
+	text      *lineReader
+	buffer    bufio.Reader // for encoding/csv, which would allocate one for each row
+	trimSpace bool
+	// quotedField matches a row in which a field starts with a quote.
+	quotedField *regexp.Regexp
+	header      row
+	// detected says that nothing but a delimiter in the first line has suggested so far that the text is CSV.
 	detected bool
-	hasRows  bool
 	// empty counts the rows without a value, of which firstEmpty is the first line.
 	empty, firstEmpty int
-	warnf             func(format string, args ...any)
-	warned            []string
+	warnedOfName      bool
 }
 
-type column struct {
-	name   string
-	key    []byte // the name as a JSON string
-	isJSON bool
+type row struct {
+	line   int
+	text   string
+	fields []string
 }
 
-func (c column) named() bool { return c.name != "" }
-
-func (c column) isNamed(field string) bool {
-	return c.named() && strings.EqualFold(c.name, strings.TrimSpace(field))
-}
-
-// newCSVReader reads the header, whose indent has been consumed.
-func newCSVReader(text *lineReader, indent []byte, options Options, detected bool) (*csvReader, error) {
-	first := string(indent) + string(peekLine(text.Reader))
-	delimiter := options.Delimiter
+// newCSVReader reads the header.
+func newCSVReader(text *lineReader, options Options, detected bool) (*csvReader, error) {
 	// Excel reads the delimiter from such a line.
-	if hint, ok := strings.CutPrefix(strings.Trim(first, `" `), "sep="); ok && utf8.RuneCountInString(hint) == 1 {
-		if delimiter == 0 {
-			delimiter, _ = utf8.DecodeRuneInString(hint)
+	if hint, ok := strings.CutPrefix(strings.Trim(string(text.peekLine()), `" `), "sep="); ok && utf8.RuneCountInString(hint) == 1 {
+		options.Delimiter = cmp.Or(options.Delimiter, []rune(hint)[0])
+		_, _ = text.appendLine(nil) // the next read repeats an error
+		if err := text.skipBlankLines(); err != nil {
+			return nil, err
 		}
-		for range len(first) - len(indent) + 1 {
-			_, _ = text.ReadByte() // the next read repeats an error
-		}
-		if next, _ := text.Peek(1); string(next) == "\n" {
-			_, _ = text.ReadByte() // the byte is buffered
-		}
-		indent, first = nil, string(peekLine(text.Reader))
 	}
-	if delimiter == 0 {
-		delimiter = detectDelimiter(first)
-	}
-	c := &csvReader{detected: detected, warnf: options.Warnf}
-	c.rows = &rowScanner{text: text, indent: indent, delimiter: []byte(string(delimiter)), limit: options.MaxRecordBytes}
+	unquoted := quotedPart.ReplaceAllString(string(text.peekLine()), `$1""`)
+	c := &csvReader{Options: options, text: text, detected: detected}
+	c.Delimiter = cmp.Or(c.Delimiter, detectDelimiter(unquoted))
 	// The spaces after delimiters are layout if the header has them too, and otherwise data.
-	c.rows.trimSpace = delimiter != '\t' && delimiter != ' ' && strings.Contains(unquoted(first), string(delimiter)+" ")
+	c.trimSpace = c.Delimiter != '\t' && c.Delimiter != ' ' && strings.Contains(unquoted, string(c.Delimiter)+" ")
+	c.quotedField = regexp.MustCompile(`(^|` + regexp.QuoteMeta(string(c.Delimiter)) + `)\s*"`)
 
-	header, err := c.readRow()
-	for i, name := range header.fields {
-		// Lines of a log or of damaged JSON would otherwise pass as CSV.
-		if !header.quoted[i] && unquoted(name) != name {
-			err = &LineError{Line: header.line, Err: errQuote}
-		}
-	}
-	if lineError, ok := errors.AsType[*LineError](err); ok {
-		lineError.Skippable = false
-		if detected {
-			lineError.Err = fmt.Errorf("neither JSON nor a header of CSV: %w", lineError.Err)
-		}
+	var err error
+	if c.header, err = c.readRow(); err == nil {
+		err = c.checkHeader()
+	} else if errors.Is(err, io.EOF) {
+		return nil, err
+	} else if detected {
+		err = fmt.Errorf("neither JSON nor a header of CSV: %w", err)
 	}
 	if err != nil {
-		return nil, err
-	}
-	c.header, c.headerLine = row{fields: slices.Clone(header.fields), quoted: slices.Clone(header.quoted)}, header.line
-	if err := c.setColumns(header.fields, options.JSONColumns); err != nil {
-		return nil, &LineError{Line: header.line, Err: err}
+		return nil, &LineError{Line: c.header.line, Err: err}
 	}
 	return c, nil
 }
@@ -95,7 +85,6 @@ func newCSVReader(text *lineReader, indent []byte, options Options, detected boo
 // detectDelimiter returns the most frequent delimiter of the header. Names often contain commas in
 // files with another delimiter, so a comma counts only if there is no semicolon or tab.
 func detectDelimiter(header string) rune {
-	header = unquoted(header)
 	if strings.ContainsAny(header, ";\t") {
 		header = strings.ReplaceAll(header, ",", "")
 	}
@@ -104,36 +93,27 @@ func detectDelimiter(header string) rune {
 	})
 }
 
-// quotedPart does not start after a letter or a digit, where a quote is an inch mark.
-var quotedPart = regexp.MustCompile(`(^|[^\pL\d])("[^"]*")+`)
-
-// unquoted returns the line with the text between quotes left out.
-func unquoted(line string) string { return quotedPart.ReplaceAllString(line, `$1""`) }
-
-func (c *csvReader) setColumns(names, jsonColumns []string) error {
-	first := strings.TrimSpace(names[0])
-	if strings.HasPrefix(first, "# ") || strings.HasPrefix(first, "```") {
-		return fmt.Errorf("%q is not a header; remove the lines above the column names", first)
-	}
-	seen, onlyNumbers := map[string]int{}, true
-	for i, name := range names {
-		name = strings.TrimSpace(name)
-		if _, repeated := seen[name]; repeated && name != "" {
-			return fmt.Errorf("the header has two columns named %q; the first line of CSV must give each column its own name", name)
+// checkHeader also trims the names.
+func (c *csvReader) checkHeader() error {
+	names := c.header.fields
+	for i := range names {
+		if names[i] = strings.TrimSpace(names[i]); names[i] != "" && slices.Contains(names[:i], names[i]) {
+			return fmt.Errorf("the header has two columns named %q; the first line of CSV must give each column its own name", names[i])
 		}
-		seen[name] = i
-		onlyNumbers = onlyNumbers && strings.Trim(name, "0123456789+-.") == ""
-		c.columns = append(c.columns, column{name: name, key: appendString(nil, name)})
 	}
-	if onlyNumbers {
+	if strings.HasPrefix(names[0], "# ") || strings.HasPrefix(names[0], "```") {
+		return fmt.Errorf("%q is not a header; remove the lines above the column names", names[0])
+	} else if strings.Trim(strings.Join(names, ""), "0123456789+-.") == "" {
 		return errors.New("the first line of CSV must name the columns, and this one has only numbers")
 	}
-	for _, name := range jsonColumns {
-		i, ok := seen[strings.TrimSpace(name)]
-		if !ok {
+	for _, name := range c.JSONColumns {
+		if !slices.Contains(names, name) {
 			return fmt.Errorf("the header has no column %q, only %q", name, names)
 		}
-		c.columns[i].isJSON = true
+	}
+	if i := slices.IndexFunc(names, valuePattern.MatchString); i >= 0 {
+		c.Warnf("line %d is read as the header, but %.40q looks like a value; if the line is a row, "+
+			"it is not pushed and the messages have wrong keys, so put a line with the column names above it", c.header.line, names[i])
 	}
 	return nil
 }
@@ -142,84 +122,123 @@ func (c *csvReader) setColumns(names, jsonColumns []string) error {
 // quotes below the header state a value.
 func (c *csvReader) readRow() (row, error) {
 	for {
-		r, err := c.rows.next()
-		if errors.Is(err, io.EOF) && c.empty > 0 {
-			c.warnOnce(`rows without a value are not pushed: %d, the first on line %d; to push one, write a field of it as ""`, c.empty, c.firstEmpty)
+		if err := c.text.startRecord(); err != nil {
+			return row{line: c.text.line}, err
 		}
-		if err != nil || slices.ContainsFunc(r.fields, hasText) || c.columns != nil && slices.Contains(r.quoted, true) {
+		r, err := c.parseRow()
+		if err != nil || slices.ContainsFunc(r.fields, hasText) || c.header.fields != nil && strings.Contains(r.text, `"`) {
 			return r, err
 		}
 		// A blank line can be a row only if there is one column.
-		if c.columns != nil && (len(r.fields) > 1 || len(c.columns) == 1) {
+		if c.header.fields != nil && (len(r.fields) > 1 || len(c.header.fields) == 1) {
 			c.empty, c.firstEmpty = c.empty+1, cmp.Or(c.firstEmpty, r.line)
 		}
 	}
 }
 
-func hasText(field string) bool { return strings.TrimSpace(field) != "" }
+// parseRow gives encoding/csv one row at a time, because it has no limit, and takes no lone CR for a line end.
+func (c *csvReader) parseRow() (r row, err error) {
+	r.line = c.text.line + 1
+	text, err := c.text.appendLine(nil)
+	quotes := bytes.Count(text, []byte(`"`))
+	// LazyQuotes accepts 27" or JSON between tabs. In a quoted field, it would let an open quote hide later rows.
+	lazy := quotes > 0 && !c.quotedField.Match(text)
+	for err == nil && !lazy && quotes%2 == 1 {
+		before := len(text)
+		text, err = c.text.appendLine(text)
+		quotes += bytes.Count(text[before:], []byte(`"`))
+	}
+	switch r.text = strings.TrimRight(string(text), "\r\n"); {
+	case len(r.text) > c.text.limit:
+		return r, fmt.Errorf("%w; a quote may be left open", c.text.tooLong())
+	case err != nil && !errors.Is(err, io.EOF):
+		return r, err
+	case r.text == "":
+		return r, nil
+	}
+	// encoding/csv drops the CR of each CRLF, also within a field.
+	c.buffer.Reset(strings.NewReader(strings.ReplaceAll(r.text, "\r\n", "\r\r\n")))
+	parser := csv.NewReader(&c.buffer)
+	parser.Comma, parser.TrimLeadingSpace, parser.LazyQuotes = c.Delimiter, c.trimSpace, lazy
+	if r.fields, err = parser.Read(); errors.Is(err, csv.ErrQuote) || errors.Is(err, csv.ErrBareQuote) {
+		return r, errQuote
+	} else if !utf8.ValidString(r.text) {
+		return r, ErrEncoding
+	}
+	return r, err
+}
 
 func (c *csvReader) next() (Record, error) {
 	r, err := c.readRow()
-	if !c.hasRows {
-		if errors.Is(err, io.EOF) && c.detected {
-			return Record{}, &LineError{Line: c.headerLine, Err: errors.New("not valid JSON, and no rows follow that would make it a header of CSV")}
+	if errors.Is(err, io.EOF) {
+		if c.empty > 0 {
+			c.Warnf(`rows without a value are not pushed: %d, the first on line %d; to push one, write a field of it as ""`, c.empty, c.firstEmpty)
 		}
-		c.checkHeader(r.fields)
-	}
-	if err != nil {
+		if c.detected {
+			err = &LineError{Line: c.header.line, Err: errors.New("not valid JSON, and no rows follow that would make it a header of CSV")}
+		}
 		return Record{}, err
 	}
-	c.hasRows = true
-	data, err := c.object(r)
-	if err = cmp.Or(err, c.checkRow(r)); err != nil {
-		return Record{}, &LineError{Line: r.line, Skippable: true, Err: err}
+	c.detected = false
+	// After a wrong quote in several lines, the start of the next row is unknown.
+	skippable := err == nil || errors.Is(err, ErrEncoding) || errors.Is(err, errQuote) && c.text.line == r.line
+	var data []byte
+	if err = cmp.Or(err, c.checkRow(r)); err == nil {
+		data, err = c.object(r.fields)
+	}
+	if err != nil {
+		return Record{}, &LineError{Line: r.line, Skippable: skippable, Err: err}
 	}
 	return Record{Line: r.line, Data: data}, nil
 }
 
-func (c *csvReader) object(r row) ([]byte, error) {
-	fields := r.fields
+// checkRow never takes a row for another header. An exact copy of the header, as where files were joined, is as likely
+// a mistake as data, so the user must decide.
+func (c *csvReader) checkRow(r row) error {
+	names := c.header.fields
 	// Empty fields after the last named column come from delimiters at the end of lines.
-	shared := min(len(fields), len(c.columns))
-	if slices.ContainsFunc(fields[shared:], hasText) || slices.ContainsFunc(c.columns[shared:], column.named) {
-		return nil, fmt.Errorf("the row has %d fields, and the header on line %d has %d", len(fields), c.headerLine, len(c.columns))
+	shared := min(len(r.fields), len(names))
+	switch {
+	case slices.ContainsFunc(r.fields[shared:], hasText) || slices.ContainsFunc(names[shared:], hasText):
+		return fmt.Errorf("the row has %d fields, and the header on line %d has %d", len(r.fields), c.header.line, len(names))
+	case len(names) == 1 && c.Delimiter == ',' && strings.ContainsAny(r.text, ";\t") && r.text[0] != '"':
+		return fmt.Errorf("the row has a delimiter, and the header on line %d has none; remove a title above the header, or quote the field", c.header.line)
+	case r.text == c.header.text:
+		return fmt.Errorf("the row repeats the header on line %d; remove it or, if it is data, quote it differently", c.header.line)
 	}
-	if len(c.columns) == 1 && c.rows.delimiter[0] == ',' && strings.ContainsAny(fields[0], ";\t") && !r.quoted[0] {
-		return nil, fmt.Errorf("the row has a delimiter, and the header on line %d has none; remove a title above the header, or quote the field", c.headerLine)
-	}
-	data := []byte{'{'}
-	for i, column := range c.columns[:shared] {
-		field := fields[i]
-		if column.name == "" {
-			if hasText(field) {
-				return nil, fmt.Errorf("column %d has a value, and no name in the header on line %d", i+1, c.headerLine)
-			}
-			continue
-		}
-		if len(data) > 1 {
-			data = append(data, ',')
-		}
-		data = append(append(data, column.key...), ':')
-		switch {
-		case !column.isJSON:
-			data = appendString(data, field)
-		case !hasText(field):
-			data = append(data, "null"...)
-		default:
-			buffer := bytes.NewBuffer(data)
-			if err := json.Compact(buffer, []byte(field)); err != nil {
-				return nil, fmt.Errorf("column %q: %.40q is not valid JSON: %w", column.name, field, err)
-			}
-			data = buffer.Bytes()
+	for i, name := range names[:shared] {
+		// The first field is enough to notice a header with another order.
+		if name != "" && !c.warnedOfName && (strings.EqualFold(name, strings.TrimSpace(r.fields[i])) || strings.EqualFold(name, strings.TrimSpace(r.fields[0]))) {
+			c.warnedOfName = true
+			c.Warnf("line %d is pushed, but its value %.40q is also the name of a column; check that line %d is a header and this line is not", r.line, name, c.header.line)
 		}
 	}
-	return append(data, '}'), nil
+	return nil
 }
 
-func appendString(data []byte, s string) []byte {
-	buffer := bytes.NewBuffer(data)
-	encoder := json.NewEncoder(buffer)
+// object keeps the order of the columns, which a map would not.
+func (c *csvReader) object(fields []string) ([]byte, error) {
+	data := bytes.NewBufferString("{")
+	encoder := json.NewEncoder(data)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(s) // a string always encodes
-	return buffer.Bytes()[:buffer.Len()-1]
+	write := func(value any, end byte) error {
+		err := encoder.Encode(value)
+		data.Bytes()[data.Len()-1] = end // in place of the encoder's line feed
+		return err
+	}
+	for i, name := range c.header.fields[:min(len(fields), len(c.header.fields))] {
+		var value any = fields[i]
+		switch {
+		case name == "" && hasText(fields[i]):
+			return nil, fmt.Errorf("column %d has a value, and no name in the header on line %d", i+1, c.header.line)
+		case name == "":
+			continue
+		case slices.Contains(c.JSONColumns, name):
+			value = json.RawMessage(cmp.Or(strings.TrimSpace(fields[i]), "null"))
+		}
+		if err := cmp.Or(write(name, ':'), write(value, ',')); err != nil {
+			return nil, fmt.Errorf("column %q: %.40q is not valid JSON: %w", name, fields[i], errors.Unwrap(err))
+		}
+	}
+	return append(data.Bytes()[:data.Len()-1], '}'), nil
 }

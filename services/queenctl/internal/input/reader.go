@@ -3,6 +3,7 @@ package input
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,9 +28,6 @@ const likelyLines Format = "likely jsonl"
 
 // likelyArray is Detect, except that a single line that is an array holds the records, whatever its items are.
 const likelyArray Format = "likely array"
-
-// lookahead is how much of the text decides its format.
-const lookahead = 1 << 20
 
 // ParseFormat returns the format with this name or a usual synonym.
 func ParseFormat(name string) (Format, error) {
@@ -96,82 +94,88 @@ func (e *LineError) Unwrap() error { return e.Err }
 
 // Reader reads records one at a time, in memory that does not grow with the input.
 type Reader struct {
-	text    *bufio.Reader
+	source  io.Reader
 	options Options
+	text    *lineReader
 	next    func() (Record, error)
 }
 
-// NewReader returns a reader of the records in r, which is decoded as by [Text].
+// NewReader returns a reader of the records in r, which is UTF-8, or UTF-16 with a byte order mark.
 func NewReader(r io.Reader, options Options) *Reader {
-	if options.MaxRecordBytes == 0 {
-		options.MaxRecordBytes = MaxBytes
+	if options.Warnf == nil {
+		options.Warnf = func(string, ...any) {}
 	}
-	return &Reader{text: bufio.NewReaderSize(&stickyReader{source: Text(r)}, lookahead), options: options}
+	return &Reader{source: r, options: options}
 }
 
 // Next returns the next record, io.EOF after the last one, or a [*LineError].
-func (r *Reader) Next() (Record, error) {
+func (r *Reader) Next() (record Record, err error) {
 	if r.next == nil {
-		if err := r.start(); err != nil {
-			return Record{}, err
-		}
+		err = r.start()
 	}
-	return r.next()
+	if err == nil {
+		record, err = r.next()
+	}
+	if err != nil && r.text.err != nil && !errors.Is(r.text.err, io.EOF) && r.Buffered() == 0 {
+		err = r.text.err // a failed read would otherwise pass for input that is cut off
+	}
+	if _, located := errors.AsType[*LineError](err); err != nil && !located && !errors.Is(err, io.EOF) {
+		err = &LineError{Line: max(r.text.line, 1), Err: err}
+	}
+	return record, err
 }
 
-// Buffered returns the size of the text that has been read ahead of the last record.
-func (r *Reader) Buffered() int { return r.text.Buffered() }
+// Buffered returns the size of the text that has been read ahead of the last record. Call it only after Next.
+func (r *Reader) Buffered() int { return r.text.text.Buffered() }
 
 // start chooses the format.
-func (r *Reader) start() error {
-	scanner := &jsonScanner{text: &lineReader{Reader: r.text, line: 1}, limit: r.options.MaxRecordBytes}
-	if _, err := scanner.skipSpace(); err != nil {
-		return scanner.readError(err)
+func (r *Reader) start() (err error) {
+	r.text = &lineReader{text: bufio.NewReaderSize(decode(r.source), lookahead), last: '\n', limit: cmp.Or(r.options.MaxRecordBytes, MaxBytes)}
+	if err := r.text.skipBlankLines(); err != nil {
+		return err
 	}
-	format, detected := r.options.Format, false
-	switch format {
-	case "", Detect, likelyArray:
-		format, detected = r.detect(), true
-	case likelyLines:
-		format = JSONLines
-		if line := peekLine(r.text); line[0] == '[' && len(line) < lookahead && !json.Valid(line) {
-			format = JSONArray
+	if bytes.IndexByte(r.text.peekLine(), 0) >= 0 {
+		return errNUL
+	}
+	format := r.format()
+	switch {
+	case format == CSV:
+		var table *csvReader
+		if table, err = newCSVReader(r.text, r.options, r.options.Format != CSV); err == nil {
+			r.next = table.next
 		}
-	}
-	if format != CSV && (r.options.Delimiter != 0 || len(r.options.JSONColumns) > 0) {
-		return &LineError{Line: scanner.text.line, Err: errors.New("a delimiter and JSON columns apply only to CSV, and the input is read as JSON")}
-	}
-	switch format {
-	case CSV:
-		table, err := newCSVReader(scanner.text, scanner.indent, r.options, detected)
-		if err != nil {
-			return err
-		}
-		r.next = table.next
-	case JSONArray:
-		r.next = scanner.nextItem
+	case r.options.onlyForCSV():
+		err = errors.New("a delimiter and JSON columns apply only to CSV, and the input is read as JSON")
+	case format == JSONArray:
+		r.next, err = r.arrayItems()
 	default:
-		r.next = scanner.nextLine
+		r.next = r.nextLine
 	}
-	return nil
+	return err
 }
 
-// detect chooses the format by the first line, which is not blank.
-func (r *Reader) detect() Format {
-	if start, _ := r.text.Peek(1); start[0] == '{' {
-		return JSONLines
-	}
-	line := peekLine(r.text)
+func (o Options) onlyForCSV() bool { return o.Delimiter != 0 || len(o.JSONColumns) > 0 }
+
+// format returns the format of the options, or else chooses one by the first line, which is not blank.
+func (r *Reader) format() Format {
+	given, whole := r.options.Format, r.text.peekLine()
+	line, complete := bytes.TrimSpace(whole), len(whole) < lookahead
 	switch {
+	case given == JSONLines || given == JSONArray || given == CSV:
+		return given
+	case given == likelyLines && line[0] == '[' && complete && !json.Valid(line):
+		return JSONArray
+	case given == likelyLines || line[0] == '{':
+		return JSONLines
 	case line[0] == '[':
 		// An array with more text after it is the first of several payloads that are arrays.
-		if r.options.Format != likelyArray && isListPayload(line) || json.Valid(line) && hasTextAfter(r.text, len(line)) {
+		if given != likelyArray && complete && isListPayload(line) || json.Valid(line) && r.hasTextAfter(len(whole)) {
 			return JSONLines
 		}
 		return JSONArray
-	case r.options.Delimiter != 0 || len(r.options.JSONColumns) > 0:
+	case r.options.onlyForCSV():
 		return CSV
-	case json.Valid(line) || line[0] == '"' && len(line) == lookahead || bytes.HasPrefix(line, []byte("//")):
+	case json.Valid(line) || line[0] == '"' && !complete || bytes.HasPrefix(line, []byte("//")):
 		return JSONLines
 	case bytes.ContainsAny(line, delimiters) || bytes.HasPrefix(line, []byte("sep=")):
 		return CSV
@@ -183,39 +187,15 @@ func (r *Reader) detect() Format {
 // Scripts send that as one payload, whereas an array of objects is a list of records.
 func isListPayload(line []byte) bool {
 	items := bytes.TrimSpace(line[1:])
-	return len(line) < lookahead && bytes.HasSuffix(items, []byte("]")) && items[0] != '{' && items[0] != ']'
+	return bytes.HasSuffix(items, []byte("]")) && items[0] != '{' && items[0] != ']'
 }
 
-// peekLine returns the next line, or as much of it as fits the lookahead, without consuming it.
-func peekLine(text *bufio.Reader) []byte {
-	for searched := 0; ; {
-		_, err := text.Peek(searched + 1)
-		buffered, _ := text.Peek(text.Buffered())
-		if end := bytes.IndexAny(buffered[searched:], "\r\n"); end >= 0 {
-			return buffered[:searched+end]
+func (r *Reader) hasTextAfter(offset int) bool {
+	for {
+		buffered := r.text.peek(offset + 1)
+		if len(buffered) <= offset || hasText(buffered[offset:]) {
+			return len(buffered) > offset
 		}
-		if err != nil {
-			return buffered
-		}
-		searched = len(buffered)
+		offset = len(buffered)
 	}
 }
-
-func hasTextAfter(text *bufio.Reader, offset int) bool {
-	for ; ; offset++ {
-		buffered, err := text.Peek(offset + 1)
-		if err != nil {
-			return false
-		}
-		if !isSpace(buffered[offset]) {
-			return true
-		}
-	}
-}
-
-func isSpace(b byte) bool { return b == ' ' || b == '\t' || isLineEnd(b) }
-
-func tooLong(limit int) error { return fmt.Errorf("the record has more than %d bytes", limit) }
-
-// IsEncoding reports whether err says that the text is not in the encoding that it was read in.
-func IsEncoding(err error) bool { return errors.Is(err, errUTF8) || errors.Is(err, errUTF16) }

@@ -45,21 +45,21 @@ func TestEveryEncodingAndLineEndGivesTheSameRecords(t *testing.T) {
 		"\n{\"n\": 12345678901234567890}\n  \n\"é😀\"\n": {`2 {"n": 12345678901234567890}`, `4 "é😀"`},
 		"{\n  \"a\": [\n    1\n  ]\n}\n{}":              {`1 {"a":[1]}`, `6 {}`},
 		"[\n  {\n    \"a\": \"],\\\"\"\n  },\n  2\n]\n": {`2 {"a":"],\""}`, `5 2`},
-		"[1,[2]]\n":                      {`1 [1,[2]]`},
-		"[ {},2]\n":                      {`1 {}`, `1 2`},
-		"[1,2]\n[3]\n":                   {`1 [1,2]`, `2 [3]`},
-		"[ ]\n":                          nil,
-		" \n":                            nil,
-		"1\n\uFEFF2\n":                   {`1 1`, `2 2`},
-		"a,b\n007,\"x\ny\"\n\n,\n<, z\n": {`2 {"a":"007","b":"x\ny"}`, `6 {"a":"<","b":" z"}`},
-		"\na ;price, net;\n1;2,5;\n;;\n": {`3 {"a":"1","price, net":"2,5"}`},
-		"a\tb\n\t2\n":                    {`2 {"a":"","b":"2"}`},
-		"a,b\"\n27\" x,say \"hi\"\n5\",\"\"\"\" \n": {`2 {"a":"27\" x","b\"":"say \"hi\""}`, `3 {"a":"5\"","b\"":"\""}`},
-		"home,away\nAway,Home\n\"home\",away\n1,2":  {`2 {"home":"Away","away":"Home"}`, `3 {"home":"home","away":"away"}`, `4 {"home":"1","away":"2"}`},
-		"sep=§\na§b\n¢§2\n":                         {`3 {"a":"¢","b":"2"}`},
-		"\ta\tb\n\t1\t2\n":                          {`2 {"a":"1","b":"2"}`},
-		"sep=:\na:b\n1:2\n":                         {`3 {"a":"1","b":"2"}`},
-		"\"a\", \"b;\"\n\"1\", \"2,3\"\n":           {`2 {"a":"1","b;":"2,3"}`},
+		"[1,[2]]\n":                         {`1 [1,[2]]`},
+		"[ {},2]\n":                         {`1 {}`, `1 2`},
+		"[1,2]\n[3]\n":                      {`1 [1,2]`, `2 [3]`},
+		"[ ]\n":                             nil,
+		" \n":                               nil,
+		"1\n\uFEFF2\n":                      {`1 1`, `2 2`},
+		"a,b\n007,\"x\ny\"\n\n,\n<, z\n":    {`2 {"a":"007","b":"x\ny"}`, `6 {"a":"<","b":" z"}`},
+		"\na ;price, net;\n1;2,5;\n;;\n":    {`3 {"a":"1","price, net":"2,5"}`},
+		"a\tb\n\t2\n":                       {`2 {"a":"","b":"2"}`},
+		"a,b\"\n27\" x,say \"hi\"\n5\",6\n": {`2 {"a":"27\" x","b\"":"say \"hi\""}`, `3 {"a":"5\"","b\"":"6"}`},
+		"home,away\nAway,Home\n\"home\",away\n1,2": {`2 {"home":"Away","away":"Home"}`, `3 {"home":"home","away":"away"}`, `4 {"home":"1","away":"2"}`},
+		"sep=§\na§b\n¢§2\n":                        {`3 {"a":"¢","b":"2"}`},
+		"\ta\tb\n\t1\t2\n":                         {`2 {"a":"1","b":"2"}`},
+		"sep=:\na:b\n1:2\n":                        {`3 {"a":"1","b":"2"}`},
+		"\"a\", \"b;\"\n\"1\", \"2,3\"\n":          {`2 {"a":"1","b;":"2,3"}`},
 	} {
 		for _, end := range []string{"\n", "\r\n", "\r"} {
 			text := strings.ReplaceAll(text, "\n", end)
@@ -68,7 +68,7 @@ func TestEveryEncodingAndLineEndGivesTheSameRecords(t *testing.T) {
 				want[i] = strings.ReplaceAll(want[i], `"x\ny"`, strconv.Quote("x"+end+"y"))
 			}
 			marked := byteOrderMark + text
-			for _, saved := range []string{text, marked, inUTF16(text, false), inUTF16(text, true), inUTF16(marked, false), inUTF16(marked, true)} {
+			for _, saved := range []string{text, marked, inUTF16(marked, false), inUTF16(marked, true)} {
 				for _, r := range []io.Reader{strings.NewReader(saved), iotest.OneByteReader(strings.NewReader(saved))} {
 					got, err := readAll(r, Options{})
 					require.NoError(t, err, "%q", saved)
@@ -89,18 +89,20 @@ func TestAFaultNamesItsLine(t *testing.T) {
 		{text: "{}\n{\"a\":1\n{}\n", before: 1, err: "line 2: not valid JSON"},
 		{text: "{}\n{},\n", before: 1, err: "line 2: not valid JSON"},
 		{text: "{}\n\"\xe9\"\n", before: 1, err: "line 2: the text is not valid UTF-8"},
-		{text: inUTF16("1\n2", false) + "\x00\xd8", before: 1, err: "line 2: the text is not valid UTF-16"},
+		{text: inUTF16("1\n2", false), err: "UTF-16 without a byte order mark"},
+		{text: inUTF16("a,b\n1,2", true), options: Options{Format: CSV}, err: "UTF-16 without a byte order mark"},
 		{text: "hello\nworld\n", err: "line 1: not valid JSON"},
 		{text: "hello, world\n", err: "line 1: not valid JSON"},
-		{text: "\x1f\x8b\x08", err: "gunzip"},
+		{text: "\x1f\x8b\x08\x00", err: "compressed"},
 		{text: "[\n1,\n{\n\"a\" 1\n}]", before: 1, err: "line 4: item 2 of the array"},
-		{text: "[1,\n2,\n]", before: 2, err: "line 3: the array has a comma too many"},
+		{text: "[1,\n2,\n]", before: 2, err: "line 3: item 3 of the array: not valid JSON"},
 		{text: "[1,\n2", before: 2, err: "line 2: the array has no closing"},
 		{text: "[1,\n2]\n3", before: 2, err: "line 3: text follows"},
 		{text: "a,b\n1,2\n3\n", before: 1, err: "line 3: the row has 1 fields"},
 		{text: "a,b\n1,2,3\n", err: "line 2: the row has 3 fields"},
 		{text: "a,b\n1,2\n3,\"x\n4,5\n", before: 1, err: "line 3: extraneous or missing"},
 		{text: "a,b\n1,\"x\n2,27\" y\n", err: "line 2: extraneous or missing"},
+		{text: "a,b\n\"1\",27\" x\n2,5\" y\n", err: "line 2: extraneous or missing"},
 		{text: "a,b,c\n1, \"x,y\"\n", err: "line 2: extraneous or missing"},
 		{text: "log {\"a\":1,\"b\":2}\nlog {\"a\":3,\"b\":4}\n", err: "neither JSON nor a header"},
 		{text: "{}\r\n{\"a\":1\r\n{}\r\n", before: 1, err: "line 2: not valid JSON"},
@@ -123,12 +125,33 @@ func TestAFaultNamesItsLine(t *testing.T) {
 	}
 }
 
+func TestReadingGoesOnAfterABadLine(t *testing.T) {
+	for _, text := range []string{"1\n{\"a\":\n{}\n", "1\r\n{\"a\":\r\n{}", "1\nx y\n2", "1\n2 3\n4", "a,b\n1\n2,3", "a,b\n1,\"2\"x\n3,4", "a,b\n1,\xe9\n3,4"} {
+		reader := NewReader(strings.NewReader(text), Options{})
+		_, err := reader.Next()
+		if err == nil {
+			_, err = reader.Next()
+		}
+		fault, _ := errors.AsType[*LineError](err)
+		require.Equal(t, &LineError{Line: 2, Start: fault.Start, Skippable: true, Err: fault.Err}, fault, "%q", text)
+		record, err := reader.Next()
+		require.NoError(t, err, "%q", text)
+		require.Equal(t, 3, record.Line, "%q", text)
+	}
+}
+
+func TestAnArrayOnOneLineMayExceedTheLimitOfARecord(t *testing.T) {
+	item := `"` + strings.Repeat("a", 998) + `"`
+	got, err := readAll(strings.NewReader("["+strings.Repeat(item+",", 3000)+item+"]"), Options{MaxRecordBytes: len(item)})
+	require.NoError(t, err)
+	require.Len(t, got, 3001)
+}
+
 func TestADoubtfulHeaderGetsOneWarning(t *testing.T) {
 	for text, want := range map[string]string{
 		"ann@example.com,Ann\nbob@example.com,Bob": `"ann@example.com" looks like a value`,
 		"Ann;12,50 €":                            `"12,50 €" looks like a value`,
 		"2026-01-02T03:04:05Z,paid\n,sent":       "looks like a value",
-		"c-1,paid\nc-22,sent":                    `"c-1" looks like a value`,
 		"Ann,paid\nBob,sent\nEve,paid\nJoe,paid": `line 3 is pushed, but its value "paid"`,
 		"id,event\n1,paid\nid,state":             `line 3 is pushed, but its value "id"`,
 		"id\n1\n\"id\"":                          "line 3 is pushed",
@@ -160,14 +183,14 @@ func (r silentReader) Read([]byte) (int, error) {
 }
 
 func TestARecordNeedsNoLaterInput(t *testing.T) {
-	for _, text := range []string{"1\n", "{}\r", "[{},\n", "a,b\n1,2\n", "a,b\r1,\"2\"\r", inUTF16("{}\n", false)} {
+	for _, text := range []string{"1\n", "{}\r", "[{},\n", "a,b\n1,2\n", "a,b\r1,\"2\"\r", inUTF16("\ufeff{}\n", false)} {
 		_, err := NewReader(io.MultiReader(strings.NewReader(text), silentReader{t}), Options{}).Next()
 		require.NoError(t, err, "%q", text)
 	}
 }
 
 func TestReadFileDecodesAndLimitsTheText(t *testing.T) {
-	text, err := ReadFile(Stdin, strings.NewReader(inUTF16("名前: é\r\n", false)))
+	text, err := ReadFile(Stdin, strings.NewReader(inUTF16("\ufeff名前: é\r\n", false)))
 	require.NoError(t, err)
 	require.Equal(t, "名前: é\r\n", string(text))
 
