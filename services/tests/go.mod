@@ -24,6 +24,7 @@ require (
 
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
+	github.com/hbollon/go-edlib v1.8.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
 )
 

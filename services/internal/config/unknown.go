@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/queenmq/queen/services/internal/logging"
+
+	"github.com/hbollon/go-edlib"
 )
 
 // Unknown is a variable that is set but never read.
@@ -118,22 +120,5 @@ func nearest(name string, known map[string]field, limit int) string {
 	return hint
 }
 
-// distance counts the single-letter edits between two names (Levenshtein).
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := 1; i <= len(a); i++ {
-		diagonal := row[0]
-		row[0] = i
-		for j := 1; j <= len(b); j++ {
-			cost := 1
-			if a[i-1] == b[j-1] {
-				cost = 0
-			}
-			diagonal, row[j] = row[j], min(row[j]+1, row[j-1]+1, diagonal+cost)
-		}
-	}
-	return row[len(b)]
-}
+// distance counts the edits between two names. A swap of neighbours is one.
+func distance(a, b string) int { return edlib.OSADamerauLevenshteinDistance(a, b) }

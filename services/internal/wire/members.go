@@ -3,6 +3,8 @@ package wire
 import (
 	"slices"
 	"strings"
+
+	"github.com/hbollon/go-edlib"
 )
 
 // Names lists the members of one kind of object, or the parameters of one route. It is built
@@ -161,21 +163,8 @@ func foldAll(names []string) []string {
 // oneEditApart reports whether one insertion, deletion, replacement or swap of neighbours turns
 // a into b.
 func oneEditApart(a, b string) bool {
-	if len(a) > len(b) {
-		a, b = b, a
-	}
-	i := 0
-	for i < len(a) && a[i] == b[i] {
-		i++
-	}
-	a, b = a[i:], b[i:]
-	switch {
-	case len(a) != len(b):
-		return a == b[1:]
-	case a == "":
-		return false
-	}
-	return a[1:] == b[1:] || len(a) > 1 && a[0] == b[1] && a[1] == b[0] && a[2:] == b[2:]
+	// The lengths come first, because the sender chooses how long a name is.
+	return max(len(a)-len(b), len(b)-len(a)) <= 1 && edlib.OSADamerauLevenshteinDistance(a, b) == 1
 }
 
 // MatchWord finds a word among the known ones, whatever its letter case, underscores and hyphens,

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/hbollon/go-edlib"
 )
 
 var separators = strings.NewReplacer("_", "", "-", "")
@@ -20,7 +22,7 @@ func Name(word string, names []string) string {
 	best, fewest := "", maxEdits+2
 	for _, name := range names {
 		folded := Fold(name)
-		edits := distance([]rune(word), []rune(folded))
+		edits := edlib.OSADamerauLevenshteinDistance(word, folded)
 		if edits > maxEdits {
 			if !startsOrEndsWith(folded, word) && !startsOrEndsWith(word, folded) {
 				continue
@@ -44,7 +46,7 @@ func Typo(word string, names []string) string {
 	best, fewest := "", min(2, utf8.RuneCountInString(word)/3)+1
 	for _, name := range names {
 		folded := Fold(name)
-		edits := distance([]rune(word), []rune(folded))
+		edits := edlib.OSADamerauLevenshteinDistance(word, folded)
 		if edits < fewest && (edits == 0 || numbering.ReplaceAllString(word, "") != numbering.ReplaceAllString(folded, "")) {
 			best, fewest = name, edits
 		}
@@ -55,25 +57,4 @@ func Typo(word string, names []string) string {
 func startsOrEndsWith(name, part string) bool {
 	const minPartBytes = 3
 	return len(part) >= minPartBytes && (strings.HasPrefix(name, part) || strings.HasSuffix(name, part))
-}
-
-// distance returns the Levenshtein distance, with a swap of two adjacent characters as one edit.
-func distance(a, b []rune) int {
-	older, previous, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range a {
-		older, previous, row = previous, row, older
-		row[0] = i + 1
-		for j := range b {
-			row[j+1] = min(previous[j], previous[j+1], row[j]) + 1
-			if a[i] == b[j] {
-				row[j+1] = previous[j]
-			} else if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
-				row[j+1] = min(row[j+1], older[j-1]+1)
-			}
-		}
-	}
-	return row[len(b)]
 }
