@@ -213,7 +213,6 @@ func newLease(a *app) *cobra.Command {
 		Long: `Make a lease last at least --seconds from now, on all its partitions. The exit code
 is 1 if the lease has already ended.`,
 		Example: `  queenctl lease extend "$(head -1 batch.jsonl | jq -r .leaseId)" --seconds 300`,
-		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if seconds < 1 {
 				return usagef("--seconds is %d; it must be at least 1", seconds)

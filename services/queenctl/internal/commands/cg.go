@@ -2,7 +2,6 @@ package commands
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"math"
 	"time"
@@ -66,7 +65,7 @@ func (a *app) withConsumers(ctx context.Context, queue string, rows iter.Seq2[cl
 	return func(yield func(client.Original, error) bool) {
 		groups := map[client.Scope]client.Group{}
 		for group, err := range a.client.Groups(ctx, client.GroupFilter{Queue: queue, Sort: "name"}) {
-			if err != nil && !errors.Is(err, client.ErrNotFound) {
+			if err != nil {
 				a.hint("the state of the consumers is missing: " + err.Error())
 			}
 			groups[client.Scope{Queue: group.Queue, Group: group.Name}] = group
@@ -125,8 +124,6 @@ func newGroupDescribe(a *app) *cobra.Command {
 		Long:  "Show the position of a group in each partition. Within a queue, the longest lag comes first.",
 		Example: `  queenctl cg describe billing
   queenctl cg describe billing --queue orders --state leased`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeGroups),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			list := acrossGroups(cmd.Context(), a, client.Scope{Queue: queue, Group: args[0]}, func(s client.Scope) iter.Seq2[client.Cursor, error] {
 				return func(yield func(client.Cursor, error) bool) {
@@ -157,8 +154,6 @@ func newGroupDelete(a *app) *cobra.Command {
 		Short: "Delete a group, whose next pop starts it again",
 		Example: `  queenctl cg delete billing --queue orders --yes
   queenctl cg delete billing --all-queues --yes`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeGroups),
 	}
 	confirm := addYes(cmd)
 	addNameFlag(cmd, &queue, "queue", "delete the group only from this queue")

@@ -21,18 +21,6 @@ const (
 	completionLimit = "500"
 )
 
-// completeArgs completes each argument with the function at its position. nil completes nothing.
-//
-//	ValidArgsFunction: completeArgs(a.completeGroups, a.completeQueues)
-func completeArgs(positions ...cobra.CompletionFunc) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
-		if len(args) >= len(positions) || positions[len(args)] == nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		return positions[len(args)](cmd, args, prefix)
-	}
-}
-
 // completeFlag completes the values of a flag, if the command has it and nothing completes it yet.
 func completeFlag(cmd *cobra.Command, name string, complete cobra.CompletionFunc) {
 	_ = cmd.RegisterFlagCompletionFunc(name, complete) // fails in just those two cases
@@ -80,9 +68,6 @@ func (a *app) completeNamesAt(cmd *cobra.Command, route string, query url.Values
 // withQueueCommands adds subcommands whose first argument is a queue, which must exist or have timers unless the command is "set".
 func (a *app) withQueueCommands(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 	for _, sub := range subcommands {
-		if sub.ValidArgsFunction == nil {
-			sub.ValidArgsFunction = completeArgs(a.completeQueues)
-		}
 		run := sub.RunE
 		sub.RunE = func(sub *cobra.Command, args []string) error {
 			if sub.Name() == "set" {

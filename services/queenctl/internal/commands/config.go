@@ -114,7 +114,6 @@ It stores --server, --token, --tenant, --insecure, --ca-cert, --client-cert, --c
 of the operating system or, if there is none, into the configuration file, which only you can read.`,
 		Example: `  queenctl config set-context prod --server https://queen.example.com --token "$TOKEN"
   queenctl config set-context ci --server https://a:6632,https://b:6632 --ca-cert ca.crt --token-ref file:///run/token`,
-		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeArgs(a.completeContexts),
 	}
 	tokenRef := cmd.Flags().String("token-ref", "", "where the token is: env (QUEEN_TOKEN), file:///path, literal:TOKEN or keychain://ID")
@@ -199,7 +198,6 @@ func newContextChange(a *app, verb, short, done string, change func(file *config
 		Use:               verb + " NAME",
 		Short:             short,
 		Example:           "  queenctl config " + verb + " staging",
-		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeArgs(a.completeContexts),
 	}, func(file *config.File, args []string) error {
 		c, err := file.Find(args[0])

@@ -1,8 +1,6 @@
 package commands
 
 import (
-	"math"
-
 	"github.com/spf13/cobra"
 	"github.com/tidwall/gjson"
 
@@ -144,8 +142,6 @@ A first retention also deletes the messages that are already stored, so the comm
 changes and needs --yes. The exit code is 4 if there is no queue.`,
 		Example: `  queenctl defaults apply --dry-run
   queenctl defaults apply orders emails --yes`,
-		Args:              nameArgs(0, math.MaxInt),
-		ValidArgsFunction: a.completeQueues,
 	}
 	addLabelFilters(cmd, &filter.Namespace, &filter.Task)
 	confirm := addYes(cmd)

@@ -33,14 +33,13 @@ type deadLetterFlags struct {
 }
 
 // addDeadLetterFlags adds the filters, and takes the queue from the first argument if hasQueue says so.
-func (a *app) addDeadLetterFlags(cmd *cobra.Command, hasQueue func(args []string) bool) *deadLetterFlags {
+func addDeadLetterFlags(cmd *cobra.Command, hasQueue func(args []string) bool) *deadLetterFlags {
 	f := &deadLetterFlags{}
 	addNameFlag(cmd, &f.names.Queue, "queue", "the same as the argument QUEUE")
 	addNameFlag(cmd, &f.names.Group, "cg", "only what this consumer `group` gave up")
 	addNameFlag(cmd, &f.names.Partition, "partition", "only this partition")
 	addNameFlag(cmd, &f.names.ErrorContains, "error-contains", "only errors that contain this `text`")
 	f.times.add(cmd, "failures")
-	cmd.ValidArgsFunction = completeArgs(a.completeQueues)
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
 		if f.address = args; hasQueue(args) {
 			if f.names.Queue != "" && f.names.Queue != args[0] {
@@ -92,9 +91,8 @@ func newDLQList(a *app) *cobra.Command {
 		Short: "List dead letters, newest first",
 		Example: `  queenctl dlq list orders --from "1h ago"
   queenctl dlq list orders --limit 0 -o ndjson > dead.jsonl`,
-		Args: nameArgs(0, 1),
 	}
-	flags := a.addDeadLetterFlags(cmd, anyArgument)
+	flags := addDeadLetterFlags(cmd, anyArgument)
 	window.add(cmd, defaultListLimit)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		list := unlessMisspelt(a.client.DeadLetters(cmd.Context(), flags.filter()), func() error {
@@ -150,7 +148,7 @@ func newDLQDescribe(a *app) *cobra.Command {
   queenctl dlq describe 0198c3a2-7b1e-7c40-9d52-3f6a1e8b4c07 order-42`,
 		Args: nameArgs(1, 3),
 	}
-	flags := a.addDeadLetterFlags(cmd, queueBeforeAddress)
+	flags := addDeadLetterFlags(cmd, queueBeforeAddress)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		found, err := a.findDeadLetter(cmd.Context(), flags.filter(), flags.address)
 		if err != nil {
@@ -174,7 +172,7 @@ gave it up receives it. With --only-group=false every group does, as by default 
   queenctl dlq retry 0198c3a2-7b1e-7c40-9d52-3f6a1e8b4c07 order-42 --dry-run`,
 		Args: nameArgs(1, 3),
 	}
-	flags, confirm := a.addDeadLetterFlags(cmd, queueBeforeAddress), addYes(cmd)
+	flags, confirm := addDeadLetterFlags(cmd, queueBeforeAddress), addYes(cmd)
 	addReplayFlags(cmd, &options)
 	dryRun := cmd.Flags().Bool("dry-run", false, "only show which dead letter would be replayed")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

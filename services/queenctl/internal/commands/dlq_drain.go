@@ -22,7 +22,7 @@ func newDLQDrain(a *app) *cobra.Command {
   queenctl dlq drain orders --cg billing --yes`,
 		Args: requireQueue,
 	}
-	flags, confirm := a.addDeadLetterFlags(cmd, anyArgument), addYes(cmd)
+	flags, confirm := addDeadLetterFlags(cmd, anyArgument), addYes(cmd)
 	dryRun := cmd.Flags().Bool("dry-run", false, "only count")
 	cmd.Flags().Var((*rowCount)(&window.limit), "limit", "most dead letters to delete; 0 deletes all")
 	cmd.Flags().Var((*rowCount)(&window.offset), "offset", "keep so many of the newest")

@@ -40,7 +40,7 @@ if none matches. Running it again continues with the rest.`,
   queenctl dlq redrive orders --error-contains timeout --yes`,
 		Args: requireQueue,
 	}
-	flags, confirm := a.addDeadLetterFlags(cmd, anyArgument), addYes(cmd)
+	flags, confirm := addDeadLetterFlags(cmd, anyArgument), addYes(cmd)
 	addReplayFlags(cmd, &options.Replay)
 	cmd.Flags().IntVar(&options.Parallel, "parallel", defaultRedriveParallel, "partitions to replay at once")
 	most := cmd.Flags().Int("max", defaultRedriveMax, "most dead letters to replay")

@@ -28,9 +28,6 @@ when that broker stops. A durable queue of the same name is unrelated.`,
 		newEphemeralRemoval("delete", "Delete an ephemeral queue",
 			"Delete an ephemeral queue with its messages, groups and declaration.", "delete ephemeral queue %q with its messages", a.deleteEphemeral),
 	} {
-		if sub.Args == nil {
-			sub.Args = cobra.ExactArgs(1)
-		}
 		sub.ValidArgsFunction = completeArgs(func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 			return a.completeNames(cmd, "/api/v1/ephemeral/queues", "queues.#.queue", prefix)
 		})

@@ -73,7 +73,7 @@ func exitCode(err error) int {
 	case errors.Is(err, client.ErrToken):
 		return exitAuth
 	case errors.Is(err, client.ErrInvalid), errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrTooLarge),
-		errors.Is(err, client.ErrLeaseLost), errors.Is(err, client.ErrWebhooksDisabled),
+		errors.Is(err, client.ErrLeaseLost), errors.Is(err, client.ErrWebhooksDisabled), errors.Is(err, client.ErrTimerTooLate),
 		errors.Is(err, output.ErrNoMatch), isFile && file.Op != "write":
 		return exitUsage
 	}

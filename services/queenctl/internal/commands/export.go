@@ -37,8 +37,6 @@ still hides messages, the others are written and the exit code is 2. Consumer
 groups, dead letters and timers are not exported. "queue export" writes the options.`,
 		Example: `  queenctl export orders -f orders.jsonl
   queenctl export orders --from "1d ago" | gzip > orders.jsonl.gz`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			read := client.ReadOptions{Partition: partition, From: from.Time}
 			switch format := a.out.Format(); {

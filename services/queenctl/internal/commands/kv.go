@@ -19,11 +19,6 @@ func newKV(a *app) *cobra.Command {
 		Example: "  queenctl kv put carts customer-7 '{\"items\":2}' --ttl 1d\n  queenctl kv get carts customer-7",
 	}
 	cmd.AddCommand(newKVGet(a), newKVPut(a), newKVIncr(a), newKVDelete(a), newKVList(a), newKVNamespaces(a))
-	for _, sub := range cmd.Commands() {
-		if sub.Args != nil {
-			sub.ValidArgsFunction = completeArgs(a.completeKeyNamespaces)
-		}
-	}
 	return cmd
 }
 
@@ -46,7 +41,7 @@ func keyValueColumn(width int) output.Column {
 
 func newKVGet(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "get NAMESPACE KEY", Short: "Show a key", Args: cobra.ExactArgs(2),
+		Use: "get NAMESPACE KEY", Short: "Show a key",
 		Long:    "Show a key. The exit code is 4 if there is none.",
 		Example: "  queenctl kv get carts customer-7 -o jsonpath=.value",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -161,7 +156,7 @@ func (*numberFlag) Type() string { return "number" }
 
 func newKVIncr(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "incr NAMESPACE KEY", Short: "Add to the number in a key", Args: cobra.ExactArgs(2),
+		Use: "incr NAMESPACE KEY", Short: "Add to the number in a key",
 		Long: "Add to the number in a key. A missing key counts as 0, and the lifetime applies only to such a key.\n" +
 			"The exit code is 1 if the result would be out of bounds.",
 		Example: "  queenctl kv incr counters orders --forever\n  queenctl kv incr stock item-3 --by -2 --min 0 --forever",
@@ -186,7 +181,7 @@ func newKVIncr(a *app) *cobra.Command {
 
 func newKVDelete(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "delete NAMESPACE KEY", Short: "Delete a key", Args: cobra.ExactArgs(2),
+		Use: "delete NAMESPACE KEY", Short: "Delete a key",
 		Long:    "Delete a key. The exit code is 4 if there is none, and 1 if --expect prevents the deletion.",
 		Example: "  queenctl kv delete carts customer-7 --yes",
 	}
@@ -211,7 +206,7 @@ func newKVList(a *app) *cobra.Command {
 	const valueWidth = 60
 	var filter client.KeyFilter
 	cmd := &cobra.Command{
-		Use: "list NAMESPACE", Short: "List the keys of a namespace", Args: cobra.ExactArgs(1),
+		Use: "list NAMESPACE", Short: "List the keys of a namespace",
 		Example: "  queenctl kv list carts --prefix customer-",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			columns := keyColumns()

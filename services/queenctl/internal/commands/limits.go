@@ -26,7 +26,6 @@ func newLimits(a *app) *cobra.Command {
 func (a *app) onGroupOfQueue(cmd *cobra.Command, call func(client.Scope) (client.GroupLimits, error)) *cobra.Command {
 	var scope client.Scope
 	addGroupFlag(cmd, &scope.Group)
-	cmd.Args, cmd.ValidArgsFunction = nameArgs(1, 1), completeArgs(a.completeQueues)
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		scope.Queue = args[0]
 		limits, err := call(scope)

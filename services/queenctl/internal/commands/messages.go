@@ -167,7 +167,6 @@ func newMessagesGet(a *app) *cobra.Command {
 		Aliases: []string{"describe"},
 		Short:   "Show a message with its whole payload",
 		Example: `  queenctl messages get 0198c3a2-7b1e-7c40-9d52-3f6a1e8b4c07 order-42 -o jsonpath=.data`,
-		Args:    nameArgs(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			message, err := a.client.Message(cmd.Context(), args[0], args[1])
 			if err != nil {
@@ -198,7 +197,6 @@ func newMessagesTraces(a *app) *cobra.Command {
 		Use:     "traces PARTITION_ID TXN",
 		Short:   "List the traces of a message, oldest first",
 		Example: `  queenctl messages traces 0198c3a2-7b1e-7c40-9d52-3f6a1e8b4c07 order-42`,
-		Args:    nameArgs(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			list := unlessMisspelt(a.client.MessageTraces(cmd.Context(), args[0], args[1]), func() error {
 				_, err := a.client.Message(cmd.Context(), args[0], args[1])
@@ -224,7 +222,6 @@ func newMessagesDelete(a *app) *cobra.Command {
 		Long: `Delete the dead letters that any group has of a message. A message cannot be deleted
 from its partition by itself; see 'queenctl skip' and 'queenctl purge'.`,
 		Example: `  queenctl messages delete 0198c3a2-7b1e-7c40-9d52-3f6a1e8b4c07 order-42 --yes`,
-		Args:    nameArgs(2, 2),
 	}
 	confirm := addYes(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

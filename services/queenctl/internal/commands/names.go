@@ -41,20 +41,6 @@ func addNameFlag(cmd *cobra.Command, target *string, name, usage string) {
 	cmd.Flags().Var((*nameValue)(target), name, usage)
 }
 
-// nameArgs accepts from least to most arguments, none of which is empty.
-func nameArgs(least, most int) cobra.PositionalArgs {
-	count := cobra.RangeArgs(least, most)
-	if least == most {
-		count = cobra.ExactArgs(least)
-	}
-	return cobra.MatchAll(count, func(_ *cobra.Command, args []string) error {
-		if i := slices.Index(args, ""); i >= 0 {
-			return fmt.Errorf("argument %d is empty", i+1)
-		}
-		return nil
-	})
-}
-
 // addGroupFlag adds a required --cg.
 func addGroupFlag(cmd *cobra.Command, group *string) {
 	addNameFlag(cmd, group, "cg", "consumer `group` (required); "+client.QueueModeGroup+" is that of pops without one")

@@ -28,8 +28,6 @@ func newPartitionList(a *app) *cobra.Command {
 		Short: "List the partitions of a queue by name",
 		Example: `  queenctl partition list orders
   queenctl partition list orders --prefix customer- --limit 20`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			filter.Queue = args[0]
 			list := unlessMisspelt(a.client.Partitions(cmd.Context(), filter), func() error {
@@ -59,11 +57,9 @@ func partitionColumns(first ...output.Column) []output.Column {
 
 func newPartitionDescribe(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:               "describe QUEUE PARTITION",
-		Short:             "Show a partition and the position of each group in it",
-		Example:           `  queenctl partition describe orders customer-7`,
-		Args:              nameArgs(2, 2),
-		ValidArgsFunction: completeArgs(a.completeQueues),
+		Use:     "describe QUEUE PARTITION",
+		Short:   "Show a partition and the position of each group in it",
+		Example: `  queenctl partition describe orders customer-7`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			partition, err := a.client.Partition(cmd.Context(), args[0], args[1])
 			if err != nil {

@@ -50,8 +50,6 @@ code is 4 if there is no message.`,
 		Example: `  queenctl peek orders
   queenctl peek orders --from "5m ago" -n 0
   queenctl peek orders --partition ann --offset 42 -n 1`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if read.From, read.FromEnd = from.at, from.end; cmd.Flags().Changed("offset") {
 				read.Offset = &offset

@@ -128,8 +128,7 @@ message is acknowledged after it has been printed, and there is no such limit.`,
 		Example: `  queenctl pop orders --cg billing -n 10 --auto-ack
   queenctl pop orders --cg billing -n 10 > batch.jsonl && queenctl ack --batch batch.jsonl
   queenctl pop --namespace shop --wait=false`,
-		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
+		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			pop, err := flags.popOptions(args)
 			switch {

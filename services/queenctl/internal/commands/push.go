@@ -37,8 +37,6 @@ unknown member is a bad record.
   queenctl push orders -f orders.csv --partition-key customer --json-columns cents
   queenctl push reminders --data '{"cart":7}' --delay 30m
   tail -f events.jsonl | queenctl push events --header source=web`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 	}
 	flags := addLoadFlags(cmd)
 	f, mapping := cmd.Flags(), &flags.options.Mapping
@@ -112,8 +110,6 @@ id ID#OFFSET. Import the parts of one export together, so that they are told apa
 ` + loadHelp,
 		Example: `  queenctl import orders -f orders.jsonl
   queenctl export orders | queenctl import orders-copy`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 	}
 	flags := addLoadFlags(cmd)
 	flags.options.Wrapped = true

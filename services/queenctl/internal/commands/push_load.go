@@ -81,8 +81,6 @@ func (f *loadFlags) inputOptions() (input.Options, error) {
 func (f *loadFlags) loadOptions(queue string) (load.Options, error) {
 	options := f.options
 	switch {
-	case queue == "":
-		return options, usagef("the name of the queue is empty")
 	case options.Batch < 1 || options.Batch > maxPushBatch:
 		return options, usagef("--batch is %d; it must be between 1 and %d", options.Batch, maxPushBatch)
 	case options.StartLine < 1:

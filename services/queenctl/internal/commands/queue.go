@@ -101,8 +101,6 @@ func newQueueDescribe(a *app) *cobra.Command {
 		Short: "Show the options, counts and partitions of a queue",
 		Example: `  queenctl queue describe orders
   queenctl queue describe orders -o jsonpath=.options.leaseTime`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			queue, err := a.get(cmd.Context(), client.Path("/api/v1/resources/queues/%s", args[0]), nil)
 			if err != nil {
@@ -136,8 +134,6 @@ func newQueueDepth(a *app) *cobra.Command {
 		Short: "Show the live backlog of a queue",
 		Example: `  queenctl queue depth orders
   queenctl queue depth orders --group billing -o jsonpath=.pending`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := a.checkQueueOfNewGroup(cmd.Context(), client.Scope{Queue: args[0], Group: options.Group}); err != nil {
 				return err
@@ -167,8 +163,6 @@ statistics of one queue. 'cg refresh-stats' updates the former at once, apart fr
 the sizes. Those are measured every ten minutes, and a table shows - until then.`,
 		Example: `  queenctl queue stats --sort lag --limit 10
   queenctl queue stats orders`,
-		Args:              nameArgs(0, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return printList(a, a.client.Queues(cmd.Context(), filter), window,
@@ -207,11 +201,9 @@ the sizes. Those are measured every ten minutes, and a table shows - until then.
 
 func newQueueDelete(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:               "delete QUEUE",
-		Short:             "Delete a queue with its messages, groups, timers and dead letters",
-		Example:           `  queenctl queue delete orders --yes`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
+		Use:     "delete QUEUE",
+		Short:   "Delete a queue with its messages, groups, timers and dead letters",
+		Example: `  queenctl queue delete orders --yes`,
 	}
 	confirm := addYes(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -246,8 +238,6 @@ func newPurge(a *app) *cobra.Command {
 and pauses stay. Repeat a purge that was interrupted.`,
 		Example: `  queenctl purge orders --dry-run
   queenctl purge orders --partition customer-7 --dead-letters --traces --yes`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 	}
 	confirm := addYes(cmd)
 	addNameFlag(cmd, &options.Partition, "partition", "purge only this partition")

@@ -20,8 +20,6 @@ A new or shorter retention also deletes stored messages, so it then needs --yes.
 		Example: `  queenctl queue configure orders --lease-time 45s --retention 7d
   queenctl queue configure orders --retry-limit 5 --retry-delay 1s --on-exhausted halt
   queenctl queue configure orders --reset lease-time,retention`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 	}
 	decodeOptions, confirm := addOptionFlags(cmd, optionFlags), addYes(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -62,9 +60,7 @@ func newQueueEndEncryption(a *app) *cobra.Command {
 		Short: "Let a queue store new payloads in the clear",
 		Long: `Let a queue store new payloads in the clear, which "queue configure", "apply" and "queue delete" never do.
 What is stored stays encrypted, and still needs its key. The queue may be a deleted one.`,
-		Example:           `  queenctl queue end-encryption orders --yes`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
+		Example: `  queenctl queue end-encryption orders --yes`,
 	}
 	confirm := addYes(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -2,7 +2,6 @@ package commands
 
 import (
 	"context"
-	"math"
 
 	"github.com/spf13/cobra"
 
@@ -32,9 +31,7 @@ rate limits. The format is YAML unless -o names another. The exit code is 4 if t
 For the messages of a queue, see "queenctl export", and for its webhooks "webhook export".`,
 		Example: `  queenctl queue export > queues.yaml
   queenctl queue export --namespace shop | queenctl apply -f - --context staging`,
-		Args:              nameArgs(0, math.MaxInt),
-		ValidArgsFunction: a.completeQueues,
-		PreRun:            a.defaultToYAML,
+		PreRun: a.defaultToYAML,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if a.out.Tabular() {
 				return errExportAsTable

@@ -1,6 +1,7 @@
 // Package commands defines the commands of queenctl, one file for each group of commands.
 //
-// A command is a function of the app that returns a cobra.Command with RunE, Short and Example.
+// A command is a function of the app that returns a cobra.Command with Use, RunE, Short and Example.
+// Its arguments are checked and completed as Use names them, unless it sets Args or ValidArgsFunction.
 // Before RunE is called, the app has a printer and a client. The returned error decides the exit code.
 package commands
 
@@ -90,13 +91,7 @@ var aliases = map[string][]string{
 // finish gives a command and its subcommands the behavior that all of them share.
 func (a *app) finish(cmd *cobra.Command) {
 	if run := cmd.RunE; run != nil {
-		if cmd.Args == nil {
-			cmd.Args = cobra.ExactArgs(0)
-		}
-		cmd.Args = explainArgs(cmd.Args)
-		if cmd.ValidArgsFunction == nil && cmd.ValidArgs == nil {
-			cmd.ValidArgsFunction = cobra.NoFileCompletions
-		}
+		a.deriveArgs(cmd)
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			if err := a.prepare(cmd); err != nil {
 				return err
@@ -118,16 +113,6 @@ func (a *app) finish(cmd *cobra.Command) {
 			}
 		}
 		a.finish(sub)
-	}
-}
-
-// explainArgs adds the command's synopsis to an error about its arguments.
-func explainArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if err := check(cmd, args); err != nil {
-			return fmt.Errorf("%w; usage: %s", err, cmd.UseLine())
-		}
-		return nil
 	}
 }
 

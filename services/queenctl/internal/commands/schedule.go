@@ -76,7 +76,7 @@ func newScheduleSet(a *app) *cobra.Command {
 
 func newScheduleGet(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "get QUEUE KEY", Short: "Show a schedule", Args: cobra.ExactArgs(2),
+		Use: "get QUEUE KEY", Short: "Show a schedule",
 		Long:    "Show a schedule. The exit code is 4 if there is none.",
 		Example: "  queenctl schedule get reports customer-7",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -115,7 +115,7 @@ func newScheduleList(a *app) *cobra.Command {
 
 func newScheduleChange(a *app, verb, short string, change func(*client.Client, context.Context, string, string) (client.Schedule, error)) *cobra.Command {
 	return &cobra.Command{
-		Use: verb + " QUEUE KEY", Short: short, Args: cobra.ExactArgs(2),
+		Use: verb + " QUEUE KEY", Short: short,
 		Example: "  queenctl schedule " + verb + " reports customer-7",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			schedule, err := change(a.client, cmd.Context(), args[0], args[1])
@@ -129,7 +129,7 @@ func newScheduleChange(a *app, verb, short string, change func(*client.Client, c
 
 func newScheduleDelete(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "delete QUEUE KEY", Short: "Delete a schedule", Args: cobra.ExactArgs(2),
+		Use: "delete QUEUE KEY", Short: "Delete a schedule",
 		Long:    "Delete a schedule. The exit code is 4 if there is none.",
 		Example: "  queenctl schedule delete reports customer-7 --yes",
 	}

@@ -20,7 +20,6 @@ order is by queue and partition, and then newest first. Dead letters with the tr
 id are named on standard error, also if their message has been deleted.`,
 		Example: `  queenctl messages search order-42
   queenctl messages search --queue orders --contains ann@example.com --header source=web`,
-		Args: nameArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := flags.filter()
 			if err != nil {
@@ -67,7 +66,6 @@ func newPartitionSearch(a *app) *cobra.Command {
 		Use:     "search TEXT",
 		Short:   "Find partitions by a part of their name, in any letter case",
 		Example: "  queenctl partition search ann@example --queue orders",
-		Args:    nameArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := a.checkNames(cmd.Context(), client.Scope{Queue: search.Queue}); err != nil {
 				return err

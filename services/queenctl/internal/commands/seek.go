@@ -120,8 +120,6 @@ func newGroupSeek(a *app) *cobra.Command {
 		Long:  "Move the cursors of a group to a time or to the end." + seekEffects,
 		Example: `  queenctl cg seek billing orders --to "1h ago" --dry-run
   queenctl cg seek billing orders --to end --yes`,
-		Args:              nameArgs(2, 2),
-		ValidArgsFunction: completeArgs(a.completeGroups, a.completeQueues),
 	}
 	flags := addSeekFlags(cmd)
 	addNameFlag(cmd, &partition, "partition", "move only the cursor in this partition")
@@ -139,8 +137,6 @@ func newReplay(a *app) *cobra.Command {
 		Long:  "Make a group read a queue again from a time, like 'cg seek'." + seekEffects,
 		Example: `  queenctl replay orders --cg billing --to "15m ago" --dry-run
   queenctl replay orders --cg billing --to beginning`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 	}
 	flags := addSeekFlags(cmd)
 	addGroupFlag(cmd, &scope.Group)
@@ -160,8 +156,6 @@ func newPartitionSeek(a *app) *cobra.Command {
 		Long:  "Move a group's cursor in one partition. Without --to or --offset it skips the backlog." + seekEffects,
 		Example: `  queenctl partition seek orders customer-7 --cg billing --yes
   queenctl partition seek orders customer-7 --cg billing --offset 42`,
-		Args:              nameArgs(2, 2),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 	}
 	flags := addSeekFlags(cmd)
 	addGroupFlag(cmd, &group)

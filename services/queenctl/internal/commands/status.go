@@ -21,8 +21,7 @@ func newStatus(a *app) *cobra.Command {
 		Example: `  queenctl status
   queenctl status orders --partitions
   queenctl status --namespace shop`,
-		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
+		Args: cobra.MaximumNArgs(1),
 	}
 	partitions := cmd.Flags().Bool("partitions", false, "list the queue's partitions")
 	var namespace, task string

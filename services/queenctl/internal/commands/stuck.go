@@ -27,8 +27,6 @@ func newStuck(a *app) *cobra.Command {
 that three or more leases have expired in a row, as with a handler that is slower than its lease.`,
 		Example: `  queenctl stuck
   queenctl stuck orders --cg billing --state halted`,
-		Args:              nameArgs(0, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				scope.Queue = args[0]
@@ -91,8 +89,6 @@ func newPause(a *app) *cobra.Command {
 leases end normally. Without --for or --until, the pause lasts until 'queenctl resume'.`,
 		Example: `  queenctl pause orders --cg billing --for 30m
   queenctl pause orders --cg billing --partition customer-7`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			scope.Queue = args[0]
 			if cmd.Flags().Changed("for") {
@@ -140,8 +136,6 @@ retry delays, as after a repair. With --partition, end the pause, halt or retry 
 that partition.`,
 		Example: `  queenctl resume orders --cg billing --waiting
   queenctl resume orders --cg billing --partition customer-7`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			scope.Queue = args[0]
 			return a.resume(cmd.Context(), scope, waiting && scope.Partition == "")
@@ -198,8 +192,6 @@ so that the group continues. With the --offset that 'queenctl stuck' shows, repe
 the command cannot skip a second message. The exit code is 4 if no message is pending.`,
 		Example: `  queenctl skip orders --cg billing --partition customer-7 --dry-run
   queenctl skip orders --cg billing --partition customer-7 --offset 42 --yes`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 	}
 	confirm := addYes(cmd)
 	addGroupFlag(cmd, &scope.Group)

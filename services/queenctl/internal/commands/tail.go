@@ -43,9 +43,8 @@ consumers lose those messages. --conflation and --auto-ack=false need --cg.`,
 		Example: `  queenctl tail orders --from end -f
   queenctl tail orders --from "10m ago" | jq .data
   queenctl tail orders --cg audit --auto-ack -n 100`,
-		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
-		RunE:              func(cmd *cobra.Command, args []string) error { return a.tail(cmd, args, &flags) },
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return a.tail(cmd, args, &flags) },
 	}
 	flags.add(cmd)
 	f := cmd.Flags()

@@ -70,7 +70,7 @@ func newTenantList(a *app) *cobra.Command {
 
 func newTenantDescribe(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "describe TENANT", Aliases: []string{"get"}, Short: "Show the state, size and rates of a tenant", Args: cobra.ExactArgs(1),
+		Use: "describe TENANT", Aliases: []string{"get"}, Short: "Show the state, size and rates of a tenant",
 		Long:    "Show the state, size and rates of a tenant. An unknown tenant is active and empty.",
 		Example: "  queenctl tenant describe " + exampleTenant,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -85,7 +85,7 @@ func newTenantDescribe(a *app) *cobra.Command {
 
 func newTenantSuspend(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "suspend TENANT", Short: "Reject all requests of a tenant, and keep its data", Args: cobra.ExactArgs(1),
+		Use: "suspend TENANT", Short: "Reject all requests of a tenant, and keep its data",
 		Long: `Reject all requests of a tenant, and stop its timers and schedules. After exit code 0,
 nothing more commits for it. If one of its transactions stays open, the exit code
 is 2 and the state is suspending: end that transaction, and repeat the command.`,
@@ -105,7 +105,7 @@ is 2 and the state is suspending: end that transaction, and repeat the command.`
 
 func newTenantResume(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "resume TENANT", Short: "Serve a suspended tenant again", Args: cobra.ExactArgs(1),
+		Use: "resume TENANT", Short: "Serve a suspended tenant again",
 		Example: "  queenctl tenant resume " + exampleTenant,
 	}
 	var options client.ResumeTenantOptions
@@ -122,7 +122,7 @@ func newTenantResume(a *app) *cobra.Command {
 
 func newTenantDelete(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "delete TENANT", Short: "Erase all data of a suspended tenant", Args: cobra.ExactArgs(1),
+		Use: "delete TENANT", Short: "Erase all data of a suspended tenant",
 		Long: `Erase all data of a suspended tenant in this cell. The tenant stays suspended.
 A large erasure continues in the background, also after Ctrl-C.`,
 		Example: "  queenctl tenant delete " + exampleTenant + " --yes --wait",

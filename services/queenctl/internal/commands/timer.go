@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,14 +29,6 @@ func timerColumns() []output.Column {
 		{Header: "Transaction", Path: "txn", Wide: true},
 		{Header: "Headers", Path: "headers", Wide: true},
 	}
-}
-
-// timerError classifies a timer that is being fired, which no retry changes.
-func timerError(err error) error {
-	if errors.Is(err, client.ErrTimerTooLate) {
-		return withExit(exitUsage, err)
-	}
-	return err
 }
 
 func newTimerSet(a *app) *cobra.Command {
@@ -69,7 +60,7 @@ func newTimerSet(a *app) *cobra.Command {
 		}
 		result, err := a.client.SetTimer(cmd.Context(), timer)
 		if err != nil {
-			return timerError(err)
+			return err
 		}
 		return a.out.Result(result.Raw, "%s timer %q for %s", result.Status, args[1], result.DeliverAt.UTC().Format(time.RFC3339))
 	}
@@ -78,7 +69,7 @@ func newTimerSet(a *app) *cobra.Command {
 
 func newTimerGet(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "get QUEUE KEY", Short: "Show a timer", Args: cobra.ExactArgs(2),
+		Use: "get QUEUE KEY", Short: "Show a timer",
 		Long:    "Show a timer. In JSON its payload is base64. The exit code is 4 if it has fired or never existed.",
 		Example: "  queenctl timer get reminders cart-7",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -149,7 +140,7 @@ func newTimerStuck(a *app) *cobra.Command {
 
 func newTimerCancel(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "cancel QUEUE KEY", Aliases: []string{"delete", "rm"}, Short: "Cancel a timer", Args: cobra.ExactArgs(2),
+		Use: "cancel QUEUE KEY", Aliases: []string{"delete", "rm"}, Short: "Cancel a timer",
 		Long:    "Cancel a timer. The exit code is 4 if it has fired or never existed, and 1 if it is being fired.",
 		Example: "  queenctl timer cancel reminders cart-7 --yes",
 	}
@@ -160,7 +151,7 @@ func newTimerCancel(a *app) *cobra.Command {
 		}
 		result, err := a.client.CancelTimer(cmd.Context(), args[0], args[1])
 		if err != nil {
-			return timerError(err)
+			return err
 		}
 		if result.Status == client.TimerAbsent {
 			return errNothing

@@ -50,8 +50,6 @@ brokers. A message that is delivered again counts as one pop. If reading takes
 more than half of the interval, top reads less often.`,
 		Example: `  queenctl top
   queenctl top orders --interval 5s --count 1 | jq '.queues[0].pushPerSecond'`,
-		Args:              cobra.ArbitraryArgs,
-		ValidArgsFunction: a.completeQueues,
 		RunE: func(cmd *cobra.Command, queues []string) error {
 			switch {
 			case view.interval < minTopInterval:
@@ -62,8 +60,6 @@ more than half of the interval, top reads less often.`,
 				return usagef("--limit is %d; it must be at least 1", sampler.Limit)
 			case len(queues) > 0 && cmd.Flags().Changed("limit"):
 				return usagef("--limit has no effect when queues are named")
-			case slices.Contains(queues, ""):
-				return usagef("the name of a queue is empty")
 			}
 			sampler.Client, sampler.Queues = a.client, slices.Compact(slices.Sorted(slices.Values(queues)))
 			if a.stdoutTerminal && a.out.Tabular() && view.count == 0 && os.Getenv("TERM") != "dumb" {

@@ -43,7 +43,6 @@ func newTraces(a *app) *cobra.Command {
 			Use:     "by-name NAME",
 			Short:   "List the traces that carry a name, the oldest first",
 			Example: "  queenctl traces by-name checkout-17",
-			Args:    cobra.ExactArgs(1),
 		}, "/api/v1/traces/by-name/%s", "traces", at, event,
 			output.Column{Header: "QUEUE", Path: "queue_name"},
 			output.Column{Header: "PARTITION", Path: "partition_name"},
@@ -55,7 +54,6 @@ func newTraces(a *app) *cobra.Command {
 			Use:     "by-message PARTITION_ID TRANSACTION_ID",
 			Short:   "List the traces of a message, the oldest first",
 			Example: "  queenctl traces by-message 0198c2a4-7b1e-7c3d-9f20-5d6e7f8a9b0c order-17",
-			Args:    cobra.ExactArgs(2),
 		}, messageTracesRoute, "traces", at, event, group, output.Column{Header: "NAMES", Path: "trace_names"}, data),
 	)
 	return cmd

@@ -15,7 +15,6 @@ import (
 func (a *app) addValue(cmd *cobra.Command) (read func(args []string) (json.RawMessage, error)) {
 	data := cmd.Flags().String("data", "", "the `JSON` value, instead of the third argument")
 	file := cmd.Flags().StringP("file", "f", "", "`file` with the JSON value, or - for standard input")
-	cmd.Args = cobra.RangeArgs(2, 3)
 	return func(args []string) (json.RawMessage, error) {
 		values := args[2:len(args):len(args)]
 		if cmd.Flags().Changed("data") {

@@ -24,8 +24,6 @@ The exit code is 0 if the group has completed everything. It is 1 if the group h
 a message, as for a dead letter, or if it is halted or paused, and 2 if the time is up.`,
 		Example: `  queenctl wait orders --cg billing --for 10m --allow-skipped
   queenctl wait orders --cg billing --partition customer-7 --offset 41`,
-		Args:              nameArgs(1, 1),
-		ValidArgsFunction: completeArgs(a.completeQueues),
 	}
 	f := cmd.Flags()
 	addGroupFlag(cmd, &scope.Group)

@@ -21,7 +21,7 @@ the brokers run, so lag, pause, resume, replay, stuck, skip and dlq work with it
 		Example: "  queenctl webhook set orders billing --url http://localhost:8080/orders\n  queenctl webhook list",
 	}
 	for _, sub := range []*cobra.Command{newWebhookSet(a), newWebhookGet(a), newWebhookDelete(a), newWebhookTest(a), newWebhookRotateSecret(a)} {
-		sub.Args, sub.ValidArgsFunction = nameArgs(2, 2), completeArgs(a.completeQueues, a.completeWebhooks)
+		sub.ValidArgsFunction = completeArgs(a.completeQueues, a.completeWebhooks)
 		a.withQueueCommands(cmd, sub)
 	}
 	return a.withQueueCommands(cmd, newWebhookList(a), newWebhookExport(a))
@@ -124,7 +124,6 @@ func (a *app) printRecentErrors(webhook client.Webhook) error {
 // checks that it exists, and returns "" if none is given.
 func (a *app) addOptionalQueue(cmd *cobra.Command) (read func(args []string) (string, error)) {
 	var queue string
-	cmd.Args = nameArgs(0, 1)
 	addNameFlag(cmd, &queue, "queue", "the `queue`, instead of the argument")
 	return func(args []string) (string, error) {
 		if len(args) == 1 {
