@@ -14,7 +14,12 @@ func ExponentialBackoff(first, limit time.Duration) func(attempt int) time.Durat
 		limit = MaxRetryDelay
 	}
 	return func(attempt int) time.Duration {
-		wait := min(math.Ldexp(float64(max(first, 0)), max(attempt, 1)-1), float64(limit))
-		return min(time.Duration(wait*(0.9+0.2*rand.Float64())), limit)
+		return min(doubling(max(first, 0), limit, attempt, 0.9, 1.1), limit)
 	}
+}
+
+// doubling returns the nth of the waits that double from first up to limit, times a random factor from low to high.
+func doubling(first, limit time.Duration, n int, low, high float64) time.Duration {
+	wait := min(math.Ldexp(float64(first), max(n, 1)-1), float64(limit))
+	return time.Duration(wait * (low + (high-low)*rand.Float64()))
 }

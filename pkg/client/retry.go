@@ -90,8 +90,7 @@ func backoff(failures int, err error) time.Duration {
 		wait := min(e.RetryAfter, maxRetryAfter)
 		return wait + rand.N(wait/4+1)
 	}
-	wait := min(minBackoff<<min(max(failures-1, 0), 10), maxBackoff)
-	return wait/2 + rand.N(wait/2)
+	return doubling(minBackoff, maxBackoff, failures, 0.5, 1)
 }
 
 // sleep waits, and returns false if the context ends first.

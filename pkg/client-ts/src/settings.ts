@@ -5,6 +5,7 @@ import { log, type Logger } from "./log.js";
 import type { Message } from "./message.js";
 import { MAX_DELAY_MS, type Validate } from "./outcome.js";
 import type { Query } from "./transport.js";
+import { doubling } from "./wait.js";
 
 /** The options of a consumer. Times are in milliseconds, unless their names say otherwise. */
 export interface ConsumeOptions<T = unknown> {
@@ -42,7 +43,7 @@ const MAX_BACKOFF_MS = 300_000;
 
 /** A wait varies by 10 % in either direction, so that partitions do not all return at once. */
 export function defaultBackoff(attempt: number): number {
-  return Math.ceil(Math.min(FIRST_BACKOFF_MS * 2 ** (attempt - 1), MAX_BACKOFF_MS) * (0.9 + 0.2 * Math.random()));
+  return Math.ceil(doubling(FIRST_BACKOFF_MS, MAX_BACKOFF_MS, attempt, 0.9, 1.1));
 }
 
 /** The checked options of a consumer. */

@@ -16,7 +16,7 @@ import { decode } from "./json.js";
 import { handling } from "./handling.js";
 import { connectionError, type Fetch, Http, type TlsOptions } from "./http.js";
 import { log, type Logger } from "./log.js";
-import { type Flag, now, sleep } from "./wait.js";
+import { doubling, type Flag, now, sleep } from "./wait.js";
 
 /** The options of a client. Times are in milliseconds. */
 export interface QueenOptions {
@@ -86,7 +86,7 @@ export function path(parts: TemplateStringsArray, ...names: unknown[]): string {
 export function retryWait(failures: number, error?: unknown): number {
   const asked = error instanceof UnavailableError ? error.retryAfterMs : undefined;
   if (asked) return Math.min(asked, MAX_RETRY_AFTER_MS) * (1 + Math.random() / 4);
-  return (Math.min(MIN_BACKOFF_MS * 2 ** (failures - 1), MAX_BACKOFF_MS) * (1 + Math.random())) / 2;
+  return doubling(MIN_BACKOFF_MS, MAX_BACKOFF_MS, failures, 0.5, 1);
 }
 
 function baseUrl(text: unknown): string {

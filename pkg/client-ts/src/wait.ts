@@ -89,3 +89,8 @@ export function endOfLongTurn(): Promise<void> | undefined {
   turn = { began: now(), ended };
   return undefined;
 }
+
+/** Returns the nth of the waits that double from `first` up to `limit`, times a random factor from `low` to `high`. */
+export function doubling(first: number, limit: number, n: number, low: number, high: number): number {
+  return Math.min(first * 2 ** (n - 1), limit) * (low + (high - low) * Math.random());
+}

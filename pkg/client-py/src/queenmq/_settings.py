@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import random
 from collections.abc import Callable
 from datetime import datetime
 from typing import Any, Literal, TypedDict
@@ -12,7 +11,7 @@ from . import _check as check
 from ._errors import InvalidInputError
 from ._outcome import validator
 from ._threads import log
-from ._transport import route, with_query
+from ._transport import doubling, route, with_query
 
 POP_WAIT = 1.0
 """A stop waits for the pops under way, because one that is interrupted could leave its messages leased."""
@@ -43,7 +42,7 @@ class ConsumeOptions(TypedDict, total=False):
 
 def default_backoff(attempt: int) -> float:
     """A wait varies by 10 % in either direction, so that partitions do not all return at once."""
-    return min(_FIRST_BACKOFF * 2.0 ** min(attempt - 1, 20), _MAX_BACKOFF) * random.uniform(0.9, 1.1)
+    return doubling(_FIRST_BACKOFF, _MAX_BACKOFF, attempt, 0.9, 1.1)
 
 
 class Settings:

@@ -64,7 +64,12 @@ def retry_wait(failures: int, error: Exception | None = None) -> float:
     """Returns the wait after that many failures in a row. Jitter keeps clients from returning together."""
     if isinstance(error, UnavailableError) and error.retry_after:
         return min(error.retry_after, _MAX_RETRY_AFTER) * random.uniform(1, 1.25)
-    return min(_MIN_BACKOFF * 2.0 ** min(failures - 1, 20), MAX_BACKOFF) * random.uniform(0.5, 1)
+    return doubling(_MIN_BACKOFF, MAX_BACKOFF, failures, 0.5, 1)
+
+
+def doubling(first: float, limit: float, n: int, low: float, high: float) -> float:
+    """Returns the nth of the waits that double from first up to limit, times a random factor from low to high."""
+    return min(first * 2.0 ** min(n - 1, 20), limit) * random.uniform(low, high)
 
 
 def check_results(results: Any, count: int) -> list[Any]:
