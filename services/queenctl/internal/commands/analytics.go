@@ -75,18 +75,18 @@ func newAnalytics(a *app) *cobra.Command {
 		Long:    "Show statistics over time. A table has the main values, and -o json has all.",
 		Example: `  queenctl analytics queue-ops --queue orders --from "2h ago"`,
 	}
-	var from, to timeflag.Time
-	cmd.PersistentFlags().Var(&from, "from", "start of the window: "+timeflag.Forms)
-	cmd.PersistentFlags().Var(&to, "to", "end of the window (default now)")
+	var window timeRange
+	cmd.PersistentFlags().Var(&window.from, "from", "start of the window: "+timeflag.Forms)
+	cmd.PersistentFlags().Var(&window.to, "to", "end of the window (default now)")
 	for _, series := range analyticsRoutes() {
-		cmd.AddCommand(newAnalyticsSeries(a, series, &from, &to))
+		cmd.AddCommand(newAnalyticsSeries(a, series, &window))
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use:     "postgres",
 		Short:   "Show PostgreSQL's caches, dead rows, sizes and running queries",
 		Example: "  queenctl analytics postgres -o yaml",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if !from.IsZero() || !to.IsZero() {
+			if window != (timeRange{}) {
 				a.out.Warnf("--from and --to have no effect here, because PostgreSQL reports only its current statistics")
 			}
 			statistics, err := a.get(cmd.Context(), "/api/v1/analytics/postgres-stats", nil)
@@ -99,20 +99,20 @@ func newAnalytics(a *app) *cobra.Command {
 	return cmd
 }
 
-func newAnalyticsSeries(a *app, series analyticsSeries, from, to *timeflag.Time) *cobra.Command {
+func newAnalyticsSeries(a *app, series analyticsSeries, window *timeRange) *cobra.Command {
 	cmd := &cobra.Command{Use: series.name, Short: series.short, Example: "  queenctl analytics " + series.name + ` --from "2h ago"`}
 	var queue string
 	if series.byQueue {
 		addNameFlag(cmd, &queue, "queue", "only this queue")
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if !to.IsZero() && from.After(to.Time) {
-			return usagef("--from (%s) is after --to (%s)", from, to)
+		if err := window.check(); err != nil {
+			return err
 		}
 		if err := a.checkNames(cmd.Context(), client.Scope{Queue: queue}); err != nil {
 			return err
 		}
-		points, err := a.get(cmd.Context(), series.path, queryOf("from", from.String(), "to", to.String(), "queue", queue))
+		points, err := a.get(cmd.Context(), series.path, queryOf("from", window.from.String(), "to", window.to.String(), "queue", queue))
 		if err != nil {
 			return fmt.Errorf("read the statistics: %w", err)
 		}

@@ -62,28 +62,23 @@ func newGroupList(a *app) *cobra.Command {
 
 // withConsumers adds to each group whether its consumers are polling, and its limits. Only the paged list tells those.
 func (a *app) withConsumers(ctx context.Context, queue string, rows iter.Seq2[client.Original, error]) iter.Seq2[client.Original, error] {
-	return func(yield func(client.Original, error) bool) {
-		groups := map[client.Scope]client.Group{}
-		for group, err := range a.client.Groups(ctx, client.GroupFilter{Queue: queue, Sort: "name"}) {
-			if err != nil {
-				a.hint("the state of the consumers is missing: " + err.Error())
-			}
-			groups[client.Scope{Queue: group.Queue, Group: group.Name}] = group
+	groups := map[client.Scope]client.Group{}
+	for group, err := range a.client.Groups(ctx, client.GroupFilter{Queue: queue, Sort: "name"}) {
+		if err != nil {
+			a.hint("the state of the consumers is missing: " + err.Error())
 		}
-		for row, err := range rows {
-			names := gjson.GetManyBytes(row.Raw, "queueName", "name")
-			group := groups[client.Scope{Queue: names[0].Str, Group: names[1].Str}]
-			if group.Consumers != "" {
-				row.Raw = withMember(row.Raw, "consumers", group.Consumers)
-			}
-			if group.Limits != (client.Limits{}) {
-				row.Raw = withMember(row.Raw, "limits", group.Limits)
-			}
-			if !yield(row, err) {
-				return
-			}
-		}
+		groups[client.Scope{Queue: group.Queue, Group: group.Name}] = group
 	}
+	return visited(rows, func(row *client.Original) {
+		names := gjson.GetManyBytes(row.Raw, "queueName", "name")
+		group := groups[client.Scope{Queue: names[0].Str, Group: names[1].Str}]
+		if group.Consumers != "" {
+			row.Raw = withMember(row.Raw, "consumers", group.Consumers)
+		}
+		if group.Limits != (client.Limits{}) {
+			row.Raw = withMember(row.Raw, "limits", group.Limits)
+		}
+	})
 }
 
 // acrossGroups yields the rows of each pair of queue and group that matches the scope, and adds the
@@ -126,16 +121,11 @@ func newGroupDescribe(a *app) *cobra.Command {
   queenctl cg describe billing --queue orders --state leased`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			list := acrossGroups(cmd.Context(), a, client.Scope{Queue: queue, Group: args[0]}, func(s client.Scope) iter.Seq2[client.Cursor, error] {
-				return func(yield func(client.Cursor, error) bool) {
-					for cursor, err := range a.client.Cursors(cmd.Context(), s.Queue, s.Group, filter) {
-						if cursor.LeaseExpiries > 0 {
-							a.hintAtExpiringLease(s.Queue)
-						}
-						if !yield(cursor, err) {
-							return
-						}
+				return visited(a.client.Cursors(cmd.Context(), s.Queue, s.Group, filter), func(cursor *client.Cursor) {
+					if cursor.LeaseExpiries > 0 {
+						a.hintAtExpiringLease(s.Queue)
 					}
-				}
+				})
 			})
 			return printList(a, list, window, cursorColumns(
 				output.Column{Header: "QUEUE", Path: "queue"}, output.Column{Header: "PARTITION", Path: "partition"})...)
@@ -217,13 +207,7 @@ func newLag(a *app) *cobra.Command {
 			return usagef("--min-seconds is %d; the most is %d", *minSeconds, math.MaxInt32)
 		}
 		rows := 0
-		list := func(yield func(client.LaggingPartition, error) bool) {
-			for row, err := range a.client.Lagging(cmd.Context(), time.Duration(*minSeconds)*time.Second) {
-				if rows++; !yield(row, err) {
-					return
-				}
-			}
-		}
+		list := visited(a.client.Lagging(cmd.Context(), time.Duration(*minSeconds)*time.Second), func(*client.LaggingPartition) { rows++ })
 		err := printList(a, list, listWindow{},
 			output.Column{Header: "GROUP", Path: "consumer_group"},
 			output.Column{Header: "QUEUE", Path: "queue_name"},

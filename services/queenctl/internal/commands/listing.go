@@ -48,27 +48,39 @@ func (w *listWindow) add(cmd *cobra.Command, limit uint) {
 func printList[T brokerResult](a *app, list iter.Seq2[T, error], window listWindow, columns ...output.Column) error {
 	progress := a.out.Progress("rows read")
 	defer progress.Stop()
-	more := false
-	err := output.Each(a.out, func(yield func(json.RawMessage, error) bool) {
-		var seen uint
+	out := a.out.List(columns...)
+	var seen uint
+	for row, err := range list {
+		if err != nil {
+			return out.Fail(err)
+		}
+		progress.Add(1)
+		if seen++; seen <= window.offset {
+			continue
+		} else if window.limit > 0 && seen-window.offset > window.limit {
+			err := out.Close()
+			a.out.Notef("More rows follow; use --offset %d for the next ones, or --limit 0 for all.", window.offset+window.limit)
+			return err
+		}
+		if err := out.Add(row.JSON()); err != nil {
+			return err
+		}
+	}
+	return out.Close()
+}
+
+// visited yields the list after visit has seen, and perhaps changed, each of its rows.
+func visited[T any](list iter.Seq2[T, error], visit func(row *T)) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
 		for row, err := range list {
-			if err != nil {
-				yield(nil, err)
-				return
+			if err == nil {
+				visit(&row)
 			}
-			progress.Add(1)
-			if seen++; seen <= window.offset {
-				continue
-			}
-			if more = window.limit > 0 && seen-window.offset > window.limit; more || !yield(row.JSON(), nil) {
+			if !yield(row, err) {
 				return
 			}
 		}
-	}, columns...)
-	if more {
-		a.out.Notef("More rows follow; use --offset %d for the next ones, or --limit 0 for all.", window.offset+window.limit)
 	}
-	return err
 }
 
 // withMember sets a member of a JSON object that is not empty. A new member comes first.

@@ -183,14 +183,7 @@ the sizes. Those are measured every ten minutes, and a table shows - until then.
 			if err != nil {
 				return a.explainNotFound(cmd.Context(), client.Scope{Queue: args[0]}, err)
 			}
-			return a.out.Object(stats,
-				output.Column{Header: "Queue", Path: "queue.name"},
-				output.Column{Header: "Messages", Path: "totals.messages.total"},
-				output.Column{Header: "Pending", Path: "totals.messages.pending"},
-				output.Column{Header: "Processing", Path: "totals.messages.processing"},
-				output.Column{Header: "Completed", Path: "totals.messages.completed"},
-				output.Column{Header: "Dead letters", Path: "totals.messages.deadLetter"},
-			)
+			return a.out.Object(stats, withMessageCounts("totals.messages", output.Column{Header: "Queue", Path: "queue.name"})...)
 		},
 	}
 	addLabelFilters(cmd, &filter.Namespace, &filter.Task)

@@ -67,17 +67,23 @@ func (a *app) showOverview(ctx context.Context) error {
 }
 
 func totalColumns() []output.Column {
-	return []output.Column{
-		{Header: "Queues", Path: "queues"},
-		{Header: "Partitions", Path: "partitions"},
-		{Header: "Namespaces", Path: "namespaces", Wide: true},
-		{Header: "Tasks", Path: "tasks", Wide: true},
-		{Header: "Messages", Path: "messages.total"},
-		{Header: "Pending", Path: "messages.pending"},
-		{Header: "Processing", Path: "messages.processing"},
-		{Header: "Completed", Path: "messages.completed"},
-		{Header: "Dead letters", Path: "messages.deadLetter"},
-	}
+	return withMessageCounts("messages",
+		output.Column{Header: "Queues", Path: "queues"},
+		output.Column{Header: "Partitions", Path: "partitions"},
+		output.Column{Header: "Namespaces", Path: "namespaces", Wide: true},
+		output.Column{Header: "Tasks", Path: "tasks", Wide: true},
+	)
+}
+
+// withMessageCounts appends the columns of the counts at a path.
+func withMessageCounts(path string, first ...output.Column) []output.Column {
+	return append(first,
+		output.Column{Header: "Messages", Path: path + ".total"},
+		output.Column{Header: "Pending", Path: path + ".pending"},
+		output.Column{Header: "Processing", Path: path + ".processing"},
+		output.Column{Header: "Completed", Path: path + ".completed"},
+		output.Column{Header: "Dead letters", Path: path + ".deadLetter"},
+	)
 }
 
 // statisticsAge formats statsAge, which is negative before the first reconciliation.
@@ -95,16 +101,8 @@ func (a *app) showQueueStatus(ctx context.Context, queue string, partitions bool
 	}
 	if !partitions {
 		a.noteDelayed(ctx, queue)
-		return a.out.Object(status,
-			output.Column{Header: "Queue", Path: "queue.name"},
-			output.Column{Header: "Namespace", Path: "queue.namespace"},
-			output.Column{Header: "Task", Path: "queue.task"},
-			output.Column{Header: "Messages", Path: "totals.messages.total"},
-			output.Column{Header: "Pending", Path: "totals.messages.pending"},
-			output.Column{Header: "Processing", Path: "totals.messages.processing"},
-			output.Column{Header: "Completed", Path: "totals.messages.completed"},
-			output.Column{Header: "Dead letters", Path: "totals.messages.deadLetter"},
-		)
+		return a.out.Object(status, withMessageCounts("totals.messages", output.Column{Header: "Queue", Path: "queue.name"},
+			output.Column{Header: "Namespace", Path: "queue.namespace"}, output.Column{Header: "Task", Path: "queue.task"})...)
 	}
 	if gjson.GetBytes(status, "partitionsTruncated").Bool() {
 		a.out.Warnf("the queue has more partitions than this; 'queenctl partition list' lists all")

@@ -35,19 +35,11 @@ that three or more leases have expired in a row, as with a handler that is slowe
 				return usagef("--state is %q; use halted, paused, waiting or expiring", state)
 			}
 			list := acrossGroups(cmd.Context(), a, scope, func(s client.Scope) iter.Seq2[client.StuckPartition, error] {
-				return func(yield func(client.StuckPartition, error) bool) {
-					for row, err := range a.client.Stuck(cmd.Context(), s, state) {
-						if err == nil {
-							row.Raw = withMember(row.Raw, "consumerGroup", s.Group)
-						}
-						if row.State == "expiring" {
-							a.hintAtExpiringLease(s.Queue)
-						}
-						if !yield(row, err) {
-							return
-						}
+				return visited(a.client.Stuck(cmd.Context(), s, state), func(row *client.StuckPartition) {
+					if row.Raw = withMember(row.Raw, "consumerGroup", s.Group); row.State == "expiring" {
+						a.hintAtExpiringLease(s.Queue)
 					}
-				}
+				})
 			})
 			return printList(a, list, window,
 				output.Column{Header: "QUEUE", Path: "queue"},

@@ -2,7 +2,6 @@ package output
 
 import (
 	"errors"
-	"iter"
 
 	"github.com/tidwall/gjson"
 )
@@ -25,22 +24,12 @@ func (p *Printer) List(columns ...Column) *List {
 	return &List{p: p, table: p.newTable(columns)}
 }
 
-// Each prints a sequence as a list. If the sequence fails, what was printed until then is still a
-// complete document.
-func Each[T any](p *Printer, values iter.Seq2[T, error], columns ...Column) error {
-	list := p.List(columns...)
-	for v, err := range values {
-		if err != nil && list.count == 0 {
-			return err
-		}
-		if err != nil {
-			return errors.Join(err, list.Close())
-		}
-		if err := list.Add(v); err != nil {
-			return err
-		}
+// Fail ends a list whose source has failed with err, so that what was printed until then is a complete document.
+func (l *List) Fail(err error) error {
+	if l.count == 0 {
+		return err
 	}
-	return list.Close()
+	return errors.Join(err, l.Close())
 }
 
 // Add appends a value.

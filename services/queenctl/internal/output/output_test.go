@@ -81,8 +81,9 @@ func TestATableStreamsAfterItsAlignedRows(t *testing.T) {
 func TestAFailedListIsStillJSON(t *testing.T) {
 	p, stdout, _ := newPrinter(t, Options{})
 	failure := errors.New("page 2 failed")
-	err := Each(p, func(yield func(int, error) bool) { _ = yield(1, nil) && yield(0, failure) })
-	require.ErrorIs(t, err, failure)
+	list := p.List()
+	require.NoError(t, list.Add(1))
+	require.ErrorIs(t, list.Fail(failure), failure)
 	require.JSONEq(t, "[1]", stdout.String())
 }
 

@@ -3,7 +3,6 @@ package output
 import (
 	"fmt"
 	"io"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -19,36 +18,27 @@ const (
 // It is safe for concurrent use.
 type Progress struct {
 	count, done, total atomic.Int64
-	stop               func()
+	printer            *Printer
+	timer              *time.Timer // nil once stopped; protected by printer.mu
 }
 
 // Progress starts a line such as "1200 messages pushed, 400/s", where label is "messages pushed".
 // The caller must call Stop.
 func (p *Printer) Progress(label string) *Progress {
-	progress := &Progress{stop: func() {}}
+	progress, start := &Progress{printer: p}, time.Now()
 	if p.options.Quiet || !p.options.ErrTerminal {
 		return progress
 	}
-	stop := make(chan struct{})
-	var running sync.WaitGroup
-	running.Go(func() {
-		start, ticker := time.Now(), time.NewTicker(progressInterval)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ticker.C:
-				p.showProgress(progress.line(label, time.Since(start)))
-			case <-stop:
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				p.clearProgress()
-				return
-			}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	progress.timer = time.AfterFunc(progressInterval, func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if progress.timer != nil {
+			_, _ = io.WriteString(p.stderr, clearLine+progress.line(label, time.Since(start)))
+			p.progressShown = true
+			progress.timer.Reset(progressInterval)
 		}
-	})
-	progress.stop = sync.OnceFunc(func() {
-		close(stop)
-		running.Wait()
 	})
 	return progress
 }
@@ -63,7 +53,12 @@ func (p *Progress) SetFraction(done, total int64) {
 }
 
 // Stop removes the line. It may be called more than once.
-func (p *Progress) Stop() { p.stop() }
+func (p *Progress) Stop() {
+	p.printer.mu.Lock()
+	defer p.printer.mu.Unlock()
+	p.timer = nil
+	p.printer.clearProgress()
+}
 
 func (p *Progress) line(label string, elapsed time.Duration) string {
 	count := p.count.Load()
@@ -72,13 +67,6 @@ func (p *Progress) line(label string, elapsed time.Duration) string {
 		line += fmt.Sprintf(", %d%%", min(100, 100*p.done.Load()/total))
 	}
 	return line
-}
-
-func (p *Printer) showProgress(line string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	_, _ = io.WriteString(p.stderr, clearLine+line)
-	p.progressShown = true
 }
 
 // clearProgress makes room for other output. The caller holds mu.
