@@ -28,7 +28,7 @@ func (e *exam) askBroker(ctx context.Context, options client.FindingsOptions) {
 	case err != nil:
 		e.fail(err)
 	default:
-		e.report.Findings = slices.Concat(e.report.Findings, report.Findings, report.Suggestions)
+		e.report.Findings = append(e.report.Findings, slices.Concat(report.Findings, report.Suggestions)...)
 		e.report.Passed = append(e.report.Passed, report.Passed...)
 		e.report.Notes = append(e.report.Notes, report.Notes...)
 		e.report.Skipped, e.report.Failed = report.Skipped, report.Failed
