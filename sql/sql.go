@@ -1,5 +1,5 @@
-// Package sql embeds the database half of Queen: schema.sql and the numbered
-// procedure files, exactly as they are applied to PostgreSQL.
+// Package sql embeds the database half of Queen: the tables, migrations and
+// procedures, exactly as they are applied to PostgreSQL.
 //
 // The package imports nothing but the standard library, so that any tool can
 // read the files without pulling in a driver.
@@ -7,9 +7,7 @@ package sql
 
 import "embed"
 
-// Files holds schema.sql and procedures/NNN_name.sql. The order of application
-// is schema.sql first, then the procedures in byte order of their names. A long
-// area continues in files named NNN_name_job.sql, which sort after NNN_name.sql.
+// Files holds the SQL files. README.md gives the order of application.
 //
-//go:embed schema.sql procedures/*.sql
+//go:embed *.sql migrations tables procedures
 var Files embed.FS

@@ -2,7 +2,6 @@
 -- a function is replaced, so their roles cannot wait for the grants in 029_table_properties.sql.
 --
 -- Locks: only the catalogue rows that a missing grant changes.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lets every role that may write segments read and change a table. p_changes is as in runtime_tables_v1.
 CREATE OR REPLACE FUNCTION queen.grant_added_table_v1(p_table REGCLASS, p_changes TEXT[])

@@ -1,18 +1,7 @@
 -- Reading the times of segments, leases and subscriptions after the clock was set back (invariant
 -- clock-set-back). 026_clock_repair.sql repairs the other stored times.
 --
--- Locks: none on an up-to-date database. An upgrade adds each missing column in its own transaction,
--- which takes ACCESS EXCLUSIVE and changes only the catalogue.
--- Re-applying is safe: the columns are only added, and the functions keep their signatures.
-
--- What the clock showed at the push, if that was before created_at, which never decreases within a
--- partition. Otherwise NULL. Delays and the dedup window count from it.
-ALTER TABLE queen.log_segments ADD COLUMN IF NOT EXISTS clock_at TIMESTAMPTZ;
-ALTER TABLE queen.log_txns ADD COLUMN IF NOT EXISTS clock_at TIMESTAMPTZ;
-
--- The time of the last renewal and the expiry that it set. Nothing clears it: it counts only while that
--- expiry is the lease's.
-ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS lease_renewal TSTZRANGE;
+-- Locks: only those of a SELECT.
 
 -- Returns the time from which the expiry of a lease was counted.
 CREATE OR REPLACE FUNCTION queen.log_lease_start_v1(c queen.log_consumers)

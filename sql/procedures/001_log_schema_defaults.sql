@@ -1,24 +1,6 @@
 -- The defaults of new queues: those of the installation, overlaid with a tenant's own. 012_configure_defaults.sql writes them.
 --
 -- Locks: queue_set_columns_v1 updates a queue that its caller has locked or created.
--- Re-applying is safe: the tables are only created, and the functions keep their signatures.
-
--- The defaults of the installation are the row queue_defaults of system_state, an object with the same two members.
-CREATE TABLE IF NOT EXISTS queen.queue_defaults (
-    tenant_id UUID PRIMARY KEY,
-    options   JSONB NOT NULL, -- as they were given
-    columns   JSONB NOT NULL  -- what they mean for a row of queues
-);
-SELECT queen.grant_added_table_v1('queen.queue_defaults', '{INSERT,UPDATE,DELETE}');
-
--- The names of deleted queues that encrypted although the defaults do not. A producer or a polling worker creates such a
--- queue again, and it must then encrypt too. Only queue_end_encryption_v1 and the tenant's erasure remove a name.
-CREATE TABLE IF NOT EXISTS queen.encrypting_names (
-    tenant_id UUID NOT NULL,
-    queue     TEXT NOT NULL,
-    PRIMARY KEY (tenant_id, queue)
-);
-SELECT queen.grant_added_table_v1('queen.encrypting_names', '{INSERT,DELETE}');
 
 -- Returns the defaults that apply to a tenant. r_source is tenant if it has some of its own, and else installation or none.
 CREATE OR REPLACE FUNCTION queen.queue_defaults_v1(p_tenant UUID, OUT r_options JSONB, OUT r_columns JSONB, OUT r_source TEXT)

@@ -1,20 +1,7 @@
 -- How a deleted queue is recognised while its rows are being removed (invariant deleted-queues). The
 -- deletion itself is in 013_queue_deletion.sql.
 --
--- Locks: an upgrade blocks new traces and retention while it indexes their tables.
--- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
-
--- The queue of a trace, which still identifies it after cleanup has removed its partition. It is NULL
--- in traces from before generation 7, and in those of an unknown partition.
-ALTER TABLE queen.message_traces ADD COLUMN IF NOT EXISTS queue_id UUID;
-CREATE INDEX IF NOT EXISTS idx_message_traces_queue ON queen.message_traces (queue_id) WHERE queue_id IS NOT NULL;
--- The name of its partition, for a purge. It is NULL before generation 9.
-ALTER TABLE queen.message_traces ADD COLUMN IF NOT EXISTS partition_name TEXT;
-
-CREATE INDEX IF NOT EXISTS idx_retention_history_partition ON queen.retention_history (partition_id);
-
--- The tenant that a deleted queue had, whose erasure must also remove it.
-ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS former_tenant_id UUID;
+-- Locks: only those of a SELECT.
 
 -- Returns the tenant of deleted queues. Brokers reject it in requests, so every query by tenant leaves
 -- them out. It is not the nil UUID, under which programs that use services/internal/store may have queues.

@@ -3,26 +3,7 @@
 -- The state of a limit is one time, limited_until, from which the next message may be delivered. A delivery adds
 -- 1 / rate to it. It counts only back to where it allows a whole burst, so idle time saves up no more than that.
 --
--- Locks: none on an up-to-date database. An upgrade adds the column in its own transaction, which takes
--- ACCESS EXCLUSIVE and changes only the catalogue.
--- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
-
--- queue_id has no foreign key. An ack of several partitions can update a row twice, and the second check of the key
--- would wait for the queue's deletion while the ack holds cursors.
-CREATE TABLE IF NOT EXISTS queen.log_limits (
-    queue_id        UUID NOT NULL,
-    consumer_group  TEXT NOT NULL,
-    rate            DOUBLE PRECISION, -- NULL: the group as a whole has no limit
-    burst           INTEGER,
-    partition_rate  DOUBLE PRECISION, -- NULL: its partitions have none
-    partition_burst INTEGER,
-    limited_until   TIMESTAMPTZ,      -- NULL: nothing has been delivered under the limit
-    PRIMARY KEY (queue_id, consumer_group)
-);
-SELECT queen.grant_added_table_v1('queen.log_limits', '{INSERT,UPDATE,DELETE}');
-
--- The state of the partition's limit. It has no meaning without one, and no index, so that claims remain HOT updates.
-ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS limited_until TIMESTAMPTZ;
+-- Locks: only those of a SELECT.
 
 -- Returns the time that a number of messages takes at a rate. It is rounded up, so that the rate is never exceeded.
 CREATE OR REPLACE FUNCTION queen.rate_interval_v1(p_messages DOUBLE PRECISION, p_rate DOUBLE PRECISION)

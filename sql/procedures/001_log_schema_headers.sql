@@ -1,7 +1,6 @@
 -- The rules for the headers of a message. The Go package headers applies the same ones.
 --
 -- Locks: none.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns why a value cannot be the headers of a message, or NULL if it can. NULL, the JSON null and
 -- an empty object stand for no headers.

@@ -1,15 +1,6 @@
 -- What keeps an ack from completing a message that has failed or was never delivered (invariant failures-are-kept).
 --
--- Locks: none on an up-to-date database. An upgrade adds each column in its own transaction, which takes
--- ACCESS EXCLUSIVE and changes only the catalogue.
--- Re-applying is safe: the columns are only added, and the functions keep their signatures.
-
--- The highest offset that was leased since the last seek, or NULL.
-ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS delivered_end BIGINT;
-
--- The messages that were completed only by the ack of a later one, and whose own failure may still arrive: an array
--- of [first offset, last offset, hash of the lease id] in ascending order, or NULL. A null hash stands for any lease.
-ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS implicit_acks JSONB;
+-- Locks: only those of a SELECT.
 
 -- Returns log_consumers.implicit_acks without the offsets in p_remove, and with those in p_add for the lease p_worker.
 -- Every claim rewrites the row, so the number of ranges is limited. The oldest are merged and not dropped, because

@@ -4,29 +4,7 @@
 -- A service declares its keys in two session settings. queen.key_ids lists those that it can
 -- decrypt with, and queen.current_key_id names the one that it encrypts with.
 --
--- Locks: a row of log_segment_keys is written only under the lock of its partition. An upgrade takes
--- the locks described in 001_log_schema.sql, and changes only the catalogue of log_segments.
--- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
-
--- The key that all payloads of the segment are encrypted with, or NULL if they are in the clear.
-ALTER TABLE queen.log_segments ADD COLUMN IF NOT EXISTS key_id TEXT;
-
--- The newest segment of each key and partition. Segments are deleted from the front, so a key is
--- needed exactly while it has a row here. An index on log_segments would show the same, but building
--- it would block pushes on a large table.
-CREATE TABLE IF NOT EXISTS queen.log_segment_keys (
-    key_id       TEXT NOT NULL,
-    partition_id UUID NOT NULL,
-    base_offset  BIGINT NOT NULL,
-    PRIMARY KEY (key_id, partition_id)
-) WITH (
-    fillfactor = 70,
-    autovacuum_vacuum_scale_factor = 0,
-    autovacuum_vacuum_threshold = 500,
-    autovacuum_vacuum_cost_delay = 0,
-    vacuum_truncate = off
-);
-SELECT queen.grant_added_table_v1('queen.log_segment_keys', '{INSERT,UPDATE,DELETE}');
+-- Locks: a row of log_segment_keys is written only under the lock of its partition.
 
 -- Deletes the row of log_segment_keys that names a deleted segment. As a trigger, it also covers
 -- cascades and the maintainers of generation 5.
@@ -41,23 +19,6 @@ BEGIN
     RETURN NULL;
 END
 $$;
-
-DO $$
-BEGIN
-    IF NOT EXISTS (
-        SELECT 1 FROM pg_catalog.pg_trigger
-        WHERE tgrelid = 'queen.log_segments'::regclass AND tgname = 'trg_segments_deleted_key'
-    ) THEN
-        CREATE TRIGGER trg_segments_deleted_key
-            AFTER DELETE ON queen.log_segments
-            FOR EACH ROW WHEN (OLD.key_id IS NOT NULL) EXECUTE FUNCTION queen.log_forget_segment_key_v1();
-    END IF;
-END
-$$;
-
--- Whether a broker of generation 6 to 8 had a key when it configured encryptionEnabled. Only the check before an upgrade reads it.
-ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS encryption_active BOOLEAN NOT NULL DEFAULT FALSE;
-CREATE INDEX IF NOT EXISTS idx_queues_encrypting ON queen.queues (id) WHERE encryption_enabled;
 
 -- Returns the id of the key that this session encrypts with, or NULL.
 CREATE OR REPLACE FUNCTION queen.current_key_id_v1()

@@ -1,11 +1,7 @@
 -- Encrypted error texts (invariant encryption-in-sql). A consumer's error can quote its message, so it is encrypted if the
 -- message may be. The envelope goes into a column sealed_error, and the column for the text gets a fixed one.
 --
--- Locks: an upgrade builds an index of log_consumers under SHARE.
--- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
-
--- Claims and acks that succeed leave the column NULL, so they remain HOT updates.
-CREATE INDEX IF NOT EXISTS idx_log_consumers_error_key ON queen.log_consumers ((sealed_error ->> 'kid')) WHERE sealed_error IS NOT NULL;
+-- Locks: only those of a SELECT.
 
 -- Reports whether what consumers say about the messages of a partition must be encrypted. That also holds in a queue without
 -- encryptionEnabled while the partition has encrypted messages, such as replays from another queue.

@@ -1,15 +1,7 @@
 -- Counting the leases that expire in a row without progress, as with a handler that is slower than its lease. Nothing
 -- happens when a lease expires, so the claim that takes it over counts it. maxDeliveries has counts of its own.
 --
--- Locks: none on an up-to-date database. An upgrade adds each column in its own transaction, which takes ACCESS EXCLUSIVE and
--- changes only the catalogue, and builds the index under SHARE.
--- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
-
--- How many leases of the batch at attempt_offset have expired, or NULL for none, and when the first one did. Acks leave
--- both as they are, so they have no meaning once the cursor has reached that offset.
-ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS expiries INTEGER;
-ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS first_expiry_at TIMESTAMPTZ;
-CREATE INDEX IF NOT EXISTS idx_log_consumers_expiries ON queen.log_consumers (consumer_group, partition_id) WHERE expiries IS NOT NULL;
+-- Locks: only those of a SELECT.
 
 -- Returns how many leases of a cursor have expired in a row, including one that nobody has taken over yet. The bodies in
 -- this file are single expressions or SELECTs, so that the planner inlines them.

@@ -4,16 +4,7 @@
 --
 -- The segments are linked from the newest to the oldest, because building an index would block pushes for a scan of all messages.
 --
--- Locks: none on an up-to-date database. An upgrade adds each column in its own transaction, which takes
--- ACCESS EXCLUSIVE and changes only the catalogue.
--- Re-applying is safe: the columns are only added, and the functions keep their signatures.
-
--- The only group that receives the segment, or NULL for all.
-ALTER TABLE queen.log_segments ADD COLUMN IF NOT EXISTS only_group TEXT;
--- With only_group, the last offset of the previous such segment, or NULL.
-ALTER TABLE queen.log_segments ADD COLUMN IF NOT EXISTS previous_replay_end BIGINT;
--- The last offset of the newest segment with only_group, or NULL.
-ALTER TABLE queen.log_partitions ADD COLUMN IF NOT EXISTS replay_end BIGINT;
+-- Locks: only those of a SELECT.
 
 -- Lists the offsets from p_next on that are replays for one group, newest first.
 CREATE OR REPLACE FUNCTION queen.log_group_replays_v1(p_pid UUID, p_next BIGINT)

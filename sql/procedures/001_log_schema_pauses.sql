@@ -5,7 +5,6 @@
 --
 -- Locks: pause rows, after every other lock that the transaction waits for, and then the queue row
 -- with SKIP LOCKED. A flag that is skipped is cleared later by log_purge_pauses_v1.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Clears has_pauses if the queue has no pause and no limit left.
 CREATE OR REPLACE FUNCTION queen.log_clear_has_pauses_v1(p_queue_id UUID)

@@ -6,7 +6,6 @@
 -- the caller's conditions limit what is read.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns one row for each group and queue to which it is subscribed, with the time from which it wants
 -- messages. The registration on the queue itself (r_own) decides, else the earliest subscription by seek,

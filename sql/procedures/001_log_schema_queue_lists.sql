@@ -1,7 +1,6 @@
 -- What a broker needs for a caller whose token or key is limited to some queues.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE with unchanged signatures.
 
 -- Returns the regular expression that the names in a list must match. A broker sets it for one transaction. It is
 -- otherwise empty, which matches every name and leaves the planner's estimates as they are.

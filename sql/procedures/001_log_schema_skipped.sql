@@ -1,17 +1,7 @@
 -- The record of the messages that a cursor has passed although no consumer completed them. Browsing
 -- and waits read it, and an ack that completes messages does not write it.
 --
--- Locks: none on an up-to-date database. An upgrade adds each column in its own transaction, which takes
--- ACCESS EXCLUSIVE and changes only the catalogue.
--- Re-applying is safe: the columns are only added, and the functions keep their signatures.
-
--- An array of [first offset, last offset, reason] in ascending order, or NULL.
-ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS skipped JSONB;
-
--- One range that covers the offsets which the cursor passes without any ack for them, because retention has deleted them,
--- conflation leaves them out, or a later message is given up. It is written early, with the lease. Offsets between
--- two gaps are in it too, so that a conflating group adds nothing to the row.
-ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS gaps INT8RANGE;
+-- Locks: only those of a SELECT.
 
 -- Returns log_consumers.gaps for a cursor that goes on at p_next. The body is a single expression, so that the planner inlines it.
 CREATE OR REPLACE FUNCTION queen.log_gaps_after_v1(p_gaps INT8RANGE, p_committed BIGINT, p_next BIGINT)

@@ -1,12 +1,6 @@
 -- Telling whether an ack whose response was lost has taken effect (invariant lost-acks).
 --
--- Locks: none on an up-to-date database. An upgrade adds the column in its own transaction, which takes
--- ACCESS EXCLUSIVE and changes only the catalogue.
--- Re-applying is safe: the column is only added, and the functions keep their signatures.
-
--- The hashes of the ids of the last leases that ended without completing their batch, newest first. Recording
--- these and not the completed ones costs an ack nothing, and later acks cannot displace the record.
-ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS superseded INTEGER[];
+-- Locks: only those of a SELECT.
 
 -- Returns log_consumers.superseded after a lease has ended that way. p_worker is NULL if there was no lease.
 -- The body is a single expression, so that the planner inlines it.

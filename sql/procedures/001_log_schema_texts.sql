@@ -1,7 +1,6 @@
 -- Limits on stored texts. Readers apply them too, because rows from before generation 7 exceed them.
 --
 -- Locks: none.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- The byte limit of a page whose rows can be large. The first row is returned even if it exceeds
 -- the limit.

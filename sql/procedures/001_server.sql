@@ -2,7 +2,6 @@
 -- messages, and whether its disk is full.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Runs a query of one value, and returns NULL if it fails. Hosted services remove statistics functions and
 -- views, revoke them or make them raise errors, each with another SQLSTATE. A cancellation is still raised.

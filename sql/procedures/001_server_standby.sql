@@ -2,11 +2,6 @@
 -- confirmed-commits).
 --
 -- Locks: none that conflicts with any other call.
--- Re-applying is safe: the sequence is created only if it is missing.
-
--- Its value means nothing. PostgreSQL waits for a standby only if a transaction has an id and has
--- written to the write-ahead log. setval causes both, and neither locks a row nor leaves a dead one.
-CREATE SEQUENCE IF NOT EXISTS queen.commit_check;
 
 -- The log is replicated in order. Once the calling transaction has committed, the standbys therefore
 -- have everything that was visible before.

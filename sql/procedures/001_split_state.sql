@@ -2,7 +2,6 @@
 -- 034_tenants_split.sql writes the rows that these functions read.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns values that differ between a server and its standbys. The second outlasts a clean restart. The
 -- third outlasts a crash and a failover, but only some clusters have a name of their own.

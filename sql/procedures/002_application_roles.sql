@@ -1,53 +1,7 @@
 -- The roles that may call queen.send and queen.ack, and how a copy of the database finds them again.
 -- 033_application_grant.sql adds them, and 003_application_grants.sql removes them.
 --
--- Locks: an upgrade takes ACCESS EXCLUSIVE on application_roles, so it waits for open
--- transactions that have called queen.send.
--- Re-applying is safe: the table changes only if it has the old form.
-
--- The OID follows a renamed role and does not pass to a new role of the same name. It is valid only in the
--- table that origin names; a copy goes by role_name. A regrole would do both, but it cannot be restored
--- where the role is missing.
-CREATE TABLE IF NOT EXISTS queen.application_roles (
-    role      OID NOT NULL,
-    tenant_id UUID NOT NULL,
-    role_name TEXT,
-    origin    TEXT NOT NULL DEFAULT '',
-    PRIMARY KEY (role, origin)
-);
-
-DO $$
-BEGIN
-    IF EXISTS (
-        SELECT 1 FROM pg_catalog.pg_attribute
-        WHERE attrelid = 'queen.application_roles'::regclass AND attname = 'role' AND atttypid = 'regrole'::regtype
-    ) THEN
-        ALTER TABLE queen.application_roles
-            DROP CONSTRAINT IF EXISTS application_roles_pkey, ALTER role TYPE OID,
-            ADD role_name TEXT, ADD origin TEXT NOT NULL DEFAULT '', ADD PRIMARY KEY (role, origin);
-    END IF;
-END
-$$;
-
--- Names, and prefixes that end in *. It is NULL for all queues.
-ALTER TABLE queen.application_roles ADD COLUMN IF NOT EXISTS queues TEXT[];
-
--- Whether the role may send to a queue that encrypts, although the payload waits in the clear. An operator may add and set
--- this column before the upgrade that begins to require it.
-ALTER TABLE queen.application_roles ADD COLUMN IF NOT EXISTS allow_plaintext BOOLEAN NOT NULL DEFAULT FALSE;
-
--- The functions are created and closed to PUBLIC in one transaction.
-BEGIN;
-
--- A function that runs with its owner's rights cannot find out who called it. An argument of this type proves it,
--- because PostgreSQL checks the value before the call, while current_user is still the caller.
-DO $$
-BEGIN
-    IF to_regtype('queen.application_caller') IS NULL THEN
-        CREATE DOMAIN queen.application_caller AS TEXT CHECK (VALUE = CURRENT_USER);
-    END IF;
-END
-$$;
+-- Locks: only those of a SELECT.
 
 -- Identifies this table among its copies. A physical copy, which has the same roles, gives the same result.
 CREATE OR REPLACE FUNCTION queen.application_origin_v1()
@@ -187,7 +141,3 @@ BEGIN
     END LOOP;
 END
 $$;
-
-SELECT queen.application_close_v1();
-
-COMMIT;

@@ -2,7 +2,6 @@
 --
 -- Locks: queue rows FOR KEY SHARE and the inserts, each ordered by its unique key. Callers take them
 -- before they lock any partition (invariant lock-order). The locks of log_create_cursors_v1 are only tried.
--- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 --
 -- 003_log_push.sql explains why plan_cache_mode and enable_seqscan are pinned. The functions that do not pin them rely on
 -- their callers for that.
@@ -151,8 +150,6 @@ $$;
 
 -- Returns the ids of partitions, and creates those that are missing. The last two parameters are those of
 -- log_partition_ids_v1 and log_create_partitions_v1.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_resolve_partitions_v1(UUID[], TEXT[], TEXT[], UUID[]);
 CREATE OR REPLACE FUNCTION queen.log_resolve_partitions_v1(
     p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_known UUID[] DEFAULT NULL, p_writing BOOLEAN DEFAULT FALSE)
 RETURNS UUID[]
@@ -177,7 +174,6 @@ BEGIN
             THEN 'invalid_parameter_value' ELSE 'serialization_failure' END;
 END
 $$;
-COMMIT;
 
 -- Locks the queues of the given partitions. Call it before locking any partition, in a transaction
 -- that will update a partition twice. The second update rechecks the foreign key, which would lock

@@ -3,7 +3,6 @@
 --
 -- Locks: a session's own rows of sqs_counts, after all others. sqs_merge_counts_v1 takes those of other sessions with SKIP LOCKED.
 -- sqs_recount_v1 tries an advisory lock on the queue (hash seed 52).
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Records that p_n messages were opened or, if it is negative, deleted. p_delayed_until is their visible_at if they have no token.
 CREATE OR REPLACE FUNCTION queen.sqs_count_v1(p_queue_id UUID, p_n BIGINT, p_delayed_until TIMESTAMPTZ)

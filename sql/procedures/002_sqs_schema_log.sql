@@ -4,7 +4,6 @@
 -- Locks: cursors of __sqs__ by partition id, then rows of sqs_messages. Only the holder of a cursor waits for the rows
 -- of its partition. Pushes and receives lock them with SKIP LOCKED, and wait for no cursor of __sqs__ afterwards.
 -- sqs_switch_v1 locks the queue row and then log_writers_key_v1. Rows of sqs_queues are locked last.
--- Re-applying is safe: CREATE OR REPLACE only.
 --
 -- The table is often almost empty when it is analyzed, so all plans are pinned to lookups by key. Functions without
 -- such settings rely on their callers.

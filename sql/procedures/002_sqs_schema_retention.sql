@@ -5,7 +5,6 @@
 -- groups have read it too. In a queue that was native first, only the options delete from the log.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the age at which the options of a queue delete unread messages, or NULL.
 CREATE OR REPLACE FUNCTION queen.queue_max_age_v1(q queen.queues)

@@ -3,10 +3,6 @@
 --
 -- Locks: a grant or a revocation takes SHARE ROW EXCLUSIVE on application_roles, which blocks only
 -- other grants and revocations.
--- Re-applying is safe: CREATE OR REPLACE keeps the privileges of a function.
-
--- The functions are created and closed to PUBLIC in one transaction.
-BEGIN;
 
 -- Reports whether the queues of a grant include one. NULL stands for all.
 CREATE OR REPLACE FUNCTION queen.application_covers_v1(p_queues TEXT[], p_queue TEXT)
@@ -168,7 +164,3 @@ BEGIN
     END IF;
 END
 $$;
-
-SELECT queen.application_close_v1();
-
-COMMIT;

@@ -8,7 +8,7 @@
 --      block the key-share lock that creating a cursor takes.
 --   3. The shared advisory locks log_writers_key_v1.
 -- Segments, sidecar rows and rows of log_segment_keys and log_writes are written last, followed by sqs_pushed_v1.
--- Re-applying is safe: CREATE OR REPLACE only. A running call finishes with the body that it started with.
+-- A running call finishes with the body that it started with.
 --
 -- The functions pin plan_cache_mode and enable_seqscan. With array arguments PostgreSQL would
 -- always build a custom plan, which costs more than the work, and a generic plan made on small

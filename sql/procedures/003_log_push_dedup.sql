@@ -1,7 +1,6 @@
 -- Finding the messages of a push whose ids are known: the dedup probe for stored ones, and a lookup of delayed ones.
 --
 -- Locks: only those of a SELECT. The caller holds the partitions.
--- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
 
 -- The dedup probe. For each partition whose p_from is not NULL, it finds the incoming messages that
 -- are already stored above p_from and not before p_since, with the lowest offset of each. Below
@@ -18,8 +17,6 @@
 --
 -- "|| ''" inside the inner OFFSET 0 detoasts each value once. Slicing the column directly would
 -- detoast it once per message.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_push_probe_v1(UUID[], BYTEA[], BIGINT[], BIGINT[], TIMESTAMPTZ[]);
 CREATE OR REPLACE FUNCTION queen.log_push_probe_v1(
     p_pids          UUID[],
     p_hashes        BYTEA[],
@@ -101,7 +98,6 @@ BEGIN
     GROUP BY d.ord;
 END
 $$;
-COMMIT;
 
 -- Runs the probe for the positions p_ords of a call of log_push_multi_v2, whose parameters it has. p_known
 -- has the ids that the caller has passed. A watermark that does not count is ignored.

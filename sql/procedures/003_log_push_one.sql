@@ -1,7 +1,6 @@
 -- The push of a single segment.
 --
 -- Locks: those listed in 003_log_push.sql.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Pushes one segment. If given, p_pid replaces the lookup by name and p_window replaces the queue's
 -- dedup window. p_verified counts only together with p_pid.

@@ -4,7 +4,6 @@
 -- Locks: only those of a SELECT. A partition's rows become visible in offset order, because a
 -- writer holds the partition lock from assigning offsets until it commits. So when a row is
 -- visible, all earlier rows are too. Rows never change and are deleted only from the front.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the segment that contains an offset, or no row if retention has deleted it. The
 -- end_offset test is outside the LIMIT 1 subquery; inside it, a miss would scan back to the start
@@ -73,8 +72,6 @@ $$;
 -- The caller lacks the sidecar rows from r_start on, or else those above p_verified. If they have between
 -- 1 and p_max offsets, r_loaded is true and they follow in the format of log_sidecar_page_v1. That saves
 -- a query for each partition of a queue whose partitions have few messages.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_dedup_states_v1(UUID[], TEXT[], TEXT[], INT, UUID[], INT[]);
 CREATE OR REPLACE FUNCTION queen.log_dedup_states_v1(
     p_tenants    UUID[],
     p_queues     TEXT[],
@@ -124,7 +121,6 @@ BEGIN
     ) AS r (bases, ends, newest, hashes);
 END
 $$;
-COMMIT;
 
 -- Returns one page of a partition's sidecar: the rows after p_after, in order, that start within
 -- p_max offsets of the first. p_max therefore also bounds the bytes, apart from the length of the

@@ -1,9 +1,6 @@
 -- queen.send, with which an application sends a message from its own transaction.
 --
 -- Locks: only those of a SELECT, and of an INSERT into log_staged or log_staged_delayed. It locks no row of the log.
--- Re-applying is safe: CREATE OR REPLACE keeps the privileges of the functions.
-
-BEGIN;
 
 -- Does the work of queen.send with the rights of the schema's owner.
 --
@@ -132,7 +129,3 @@ BEGIN
     RETURN queen.application_send_v1(CURRENT_USER::TEXT COLLATE "default", queue, payload, "partition", transaction_id, headers, deliver_at);
 END
 $$;
-
-SELECT queen.application_close_v1();
-
-COMMIT;

@@ -9,7 +9,6 @@
 -- Locks, in this order: rows of log_staged_shards; rows of log_staged; the locks of a push
 -- (003_log_push.sql). The first two use SKIP LOCKED. No wait exceeds 100 ms, because one loop of a
 -- sweeper serves all partitions.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Stores one segment in each of the given partitions, which must be distinct, and deletes the staged
 -- rows that it was made from. p_rows, p_ids and p_seg_of (1-based segment position) list those rows,

@@ -5,7 +5,6 @@
 -- adds a rewind if it writes a due time that is over a second old (025_log_timers_sweeper_suspended.sql).
 --
 -- Locks: the advisory lock (737005, 0), which is only tried. Only its holder changes scan_starts or deletes rewinds.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the position of a shard's first row of an active tenant from p_from on, but at most p_to.
 CREATE OR REPLACE FUNCTION queen.scan_first_active_v1(p_table TEXT, p_shard INT, p_from BIGINT, p_to BIGINT)

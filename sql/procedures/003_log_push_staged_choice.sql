@@ -11,7 +11,6 @@
 -- ORDER BY, so that the planner cannot use the primary key instead.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns what a staged row counts towards the bytes of a step. The payload is not detoasted.
 CREATE OR REPLACE FUNCTION queen.log_staged_size_v1(p_payload TEXT, p_headers JSONB, p_txn TEXT)

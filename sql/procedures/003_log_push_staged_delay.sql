@@ -1,7 +1,6 @@
 -- Storing the delayed items of a push. They wait with the delayed messages of queen.send.
 --
 -- Locks: those of creating a missing queue (002_provision.sql), and of an INSERT into log_staged_delayed.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Stages one message for each position of the arrays. It is due after p_delays_ms, or at p_times if that is 0.
 -- All delays count from one instant, so that equal ones keep the order of the request. With p_sealed, a

@@ -2,7 +2,6 @@
 -- which may be in use again, so nothing is moved or promoted under that name until they are gone.
 --
 -- Locks: a row of log_staged_deletions, then delayed and staged rows, all without waiting.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Reports whether a message was committed before a deletion. A restore into another server changes the
 -- meaning of transaction ids. The time therefore protects later messages, and a visible row whose

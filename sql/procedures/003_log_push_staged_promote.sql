@@ -2,7 +2,6 @@
 --
 -- Locks: rows of log_staged_delayed in the order of their due times, then those of a discard
 -- (003_log_push_staged_discard.sql). No wait exceeds 100 ms.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Transfers due rows from log_staged_delayed to log_staged in the order of their due times, and returns
 -- their number. It takes at most p_max_rows, and stops once their payloads reach p_max_bytes. These limits are

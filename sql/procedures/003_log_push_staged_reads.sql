@@ -1,7 +1,6 @@
 -- What a sweeper reads before it moves staged messages (003_log_push_staged.sql).
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the staged rows of a shard that belong to active tenants. The planner inlines it.
 CREATE OR REPLACE FUNCTION queen.log_staged_scan_v1(p_shard INT)

@@ -29,9 +29,6 @@
 -- A pop that is empty because it skipped a lock reports that (log_pop_outlook_v1), and the broker
 -- retries it in a new transaction.
 --
--- Re-applying is safe under traffic. A function whose signature grew is dropped and created in one
--- transaction, the others are replaced, and a new function comes before its callers.
---
 -- Scalar functions that read tables are written in plpgsql, which caches their plans. A SQL function
 -- that cannot be inlined is planned again by every statement that calls it.
 --

@@ -15,8 +15,6 @@
 -- 78 advisory locks: 70 on queues and partitions, the group in both modes, four on pages, one for a
 -- registration by labels or for a conflation policy, and that of register_writer_v1. A pop that would need
 -- more takes one lock on the next level up.
---
--- Re-applying is safe because every function is replaced with the same signature.
 
 -- log_group_key_v1 and log_registration_key_v1 are in 002_provision.sql.
 CREATE OR REPLACE FUNCTION queen.log_deletion_key_v1(p_queue_id UUID)

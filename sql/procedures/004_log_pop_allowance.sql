@@ -3,7 +3,6 @@
 --
 -- Locks: the caller holds the cursor. The group's row of log_limits is taken with SKIP LOCKED, so it has no place in the
 -- lock order.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns how many messages the limit of the group and that of a partition allow now. Each is NULL if there is no such limit.
 -- The group's row stays locked for log_spend_v1. If another transaction has it, the group may take nothing.

@@ -1,6 +1,6 @@
 -- What a claim reports about the earlier attempts of its messages.
 --
--- Locks: none. Re-applying is safe because every function is replaced with the same signature.
+-- Locks: none.
 
 -- Returns the retries used by the messages above a cursor, keyed by offset, so that moving the cursor
 -- cannot transfer a count to another message. Setting batch_retry_count to 0 discards them all. A row

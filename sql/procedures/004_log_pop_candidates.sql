@@ -3,8 +3,6 @@
 --
 -- Locks: the caller holds the cursor in log_claim_start_v1, which takes the locks of
 -- log_check_deliveries_v1. log_contact_candidates_v1 takes those of log_first_contact_v1.
---
--- Re-applying is safe because every function is replaced with the same signature.
 
 -- Returns the time from which a cursor can be claimed: p_now if it can be claimed now,
 -- infinity if it is held without an end, and NULL if it is leased or has no offset left. c is NULL

@@ -11,8 +11,6 @@
 --
 -- Locks: log_consumers rows FOR UPDATE SKIP LOCKED in the order of the candidates, and the locks of
 -- log_first_contact_v1, log_check_deliveries_v1 and log_allowance_v1. A claim never waits, so any order is safe.
---
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Opens the scan of a claim over the candidates p_from to p_until. Fetching a row locks the cursor of its
 -- candidate, if that can be claimed; otherwise the cursor's columns are NULL. The row also has the segment with

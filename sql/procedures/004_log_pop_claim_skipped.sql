@@ -1,6 +1,6 @@
 -- Explanations of what a claim left out, from which a broker decides when to try again.
 --
--- Locks: none. Re-applying is safe because every function is replaced with the same signature.
+-- Locks: none.
 
 -- Returns the microseconds until a time, or NULL if it is not ahead or is infinity. The result is at
 -- most a year, so that it fits a broker's durations.

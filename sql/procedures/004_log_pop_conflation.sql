@@ -4,8 +4,6 @@
 --
 -- Locks: only to store a policy without a subscription. That takes the queue row FOR KEY SHARE SKIP
 -- LOCKED, and tries the shared locks of log_try_lock_queue_v1 and an advisory lock with the seed 49.
---
--- Re-applying is safe because every function is replaced with the same signature.
 
 -- Returns whether a group conflates on a queue, or NULL if no pop has decided that yet. The policy is on
 -- the group's registration. A pop of one partition registers no subscription, so until there is one,

@@ -9,8 +9,6 @@
 -- partition rows FOR KEY SHARE SKIP LOCKED, ascending by id. Only log_seed_next_v1, which is not a pop,
 -- waits for advisory locks. Existing cursors are filtered out before every insert, because ON CONFLICT
 -- would wait for a transaction that is updating them.
---
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the subscription that a first wildcard or discovery pop registers. The time is the epoch for
 -- queue mode and for a group that wants the whole backlog.

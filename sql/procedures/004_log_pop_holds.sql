@@ -1,17 +1,7 @@
 -- What the searches, probes and hot list queries need to leave held partitions out, and to see the
 -- ends of holds coming.
 --
--- Locks: none on an up-to-date database. An upgrade adds each missing column in its own transaction,
--- which takes ACCESS EXCLUSIVE and changes only the catalogue, and builds the index under SHARE.
--- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
-
--- A held partition has messages, so last_empty_scan_at cannot pass it. This second watermark can:
--- every partition with messages that was last written before unheld_from stays held until
--- unheld_until. Whatever ends a hold early deletes the row (log_group_moved_v1).
-ALTER TABLE queen.consumer_watermarks ADD COLUMN IF NOT EXISTS unheld_from TIMESTAMPTZ;
-ALTER TABLE queen.consumer_watermarks ADD COLUMN IF NOT EXISTS unheld_until TIMESTAMPTZ;
-
-CREATE INDEX IF NOT EXISTS idx_log_pauses_until ON queen.log_pauses (queue_id, consumer_group, paused_until);
+-- Locks: only those of a SELECT.
 
 -- Describes the pauses of a group in a queue at p_now, so that a scan need not look them up for each
 -- partition. r_until is the end of the pause of the whole queue or of the wait for the group's rate limit, or NULL.

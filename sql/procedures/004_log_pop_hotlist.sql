@@ -4,8 +4,7 @@
 -- A held partition is listed only if its hold ends within p_ahead seconds, together with the
 -- microseconds until then. The _v1 forms list no held partition.
 --
--- Locks: none. Re-applying is safe because each function is replaced, or dropped and created in one
--- transaction.
+-- Locks: none.
 
 -- Returns one page of the probably pending partitions of a queue, in id order.
 CREATE OR REPLACE FUNCTION queen.log_hotlist_reseed_v2(
@@ -56,8 +55,6 @@ $$;
 -- log_writes has those of the last minute. The index adds older ones, and those of an earlier generation.
 --
 -- p_known_* name pushes that the caller need not hear of, each by its first partition and the last offset there.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v2(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, INTEGER);
 CREATE OR REPLACE FUNCTION queen.log_hotlist_recent_v2(
     p_tenants       UUID[],
     p_queues        TEXT[],
@@ -121,7 +118,6 @@ BEGIN
     ORDER BY r.ord;
 END
 $$;
-COMMIT;
 
 -- Returns everything that a lost hint could have reported (invariant lost-hints), in one row per group and queue.
 --   r_age              age of the group's registration on the queue; NULL without one
@@ -132,8 +128,6 @@ COMMIT;
 --                      p_doubt_names and among the first p_limit whose wait ended in the last p_seconds or
 --                      ends in the next two; p_doubt_rings has each name's position in p_groups, from 0
 --   r_waits_us         for each of them, the time until its hold ends, or 0
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_hotlist_watch_v2(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, INTEGER[], TEXT[], INTEGER);
 CREATE OR REPLACE FUNCTION queen.log_hotlist_watch_v2(
     p_tenants       UUID[],
     p_queues        TEXT[],
@@ -209,7 +203,6 @@ BEGIN
     ORDER BY r.list_no;
 END
 $$;
-COMMIT;
 
 -- Returns the positions, from 0, of the given cursors that have no lease and are probably pending. An
 -- expired lease still counts, because the transaction that will end it may be open.

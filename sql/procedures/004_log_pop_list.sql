@@ -1,7 +1,6 @@
 -- Pops of partitions that the broker names from its hot list.
 --
--- Locks: those of log_claim_v2. Re-applying is safe because each function is replaced, or dropped and
--- created in one transaction.
+-- Locks: those of log_claim_v2.
 
 -- Describes what a list pop did not deliver. Members without a value are left out.
 --   unseeded    the group is not registered on the queue; a wildcard pop registers it
@@ -47,9 +46,6 @@ $$;
 -- p_max_stored bytes (0 or less: no limit), the claim is rolled back, see log_pop_reject_v1.
 --
 -- work_mem is large enough for the largest response, which would otherwise spill to a file.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_pop_list_v3(UUID, TEXT, TEXT, TEXT[], TEXT[], INTEGER[], BIGINT[], INTEGER[], BOOLEAN[], BOOLEAN, INTEGER, BOOLEAN,
-                                              TEXT, TEXT, BOOLEAN, INTEGER, BOOLEAN, UUID[], BIGINT[], TIMESTAMPTZ[], BIGINT);
 CREATE OR REPLACE FUNCTION queen.log_pop_list_v3(
     p_tenant         UUID,
     p_queue          TEXT,
@@ -141,4 +137,3 @@ BEGIN
     END IF;
 END
 $$;
-COMMIT;

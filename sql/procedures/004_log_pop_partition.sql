@@ -1,7 +1,6 @@
 -- The pop of one named partition, and the response format that it shares with wildcard and discovery pops.
 --
 -- Locks: those of log_provision_v1 if a partition is created, then those of log_claim_v2.
--- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
 -- Claims, and returns the result in the binary format. meta lists the partitions in the order of
 -- delivery, each with its name, id, queue, deliveryAttempt, segments (seq is the base offset) and the members of
@@ -95,8 +94,6 @@ $$;
 -- Pops one partition by name. That registers no subscription, so if the group asks for new messages,
 -- only a cursor can record since when it waits. Such a pop therefore creates a missing partition, and
 -- keeps the cleanup from removing it.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_pop_specific_bin_v1(TEXT, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, TEXT, TEXT, UUID);
 CREATE OR REPLACE FUNCTION queen.log_pop_specific_bin_v1(
     p_queue         TEXT,
     p_partition     TEXT,
@@ -140,4 +137,3 @@ BEGIN
     RETURN NEXT;
 END
 $$;
-COMMIT;

@@ -1,8 +1,7 @@
 -- What a broker asks on behalf of all its waiting pops. The cost follows what has changed, and not the number of
 -- groups that wait (invariant lost-hints).
 --
--- Locks: none on an up-to-date database. An upgrade creates each trigger under SHARE ROW EXCLUSIVE.
--- Re-applying is safe: the triggers are only created, and the functions keep their signatures.
+-- Locks: only those of a SELECT.
 
 -- Records that a queue's delay has changed, or that a group was moved, paused or deleted. That is rare, so the record is
 -- a row of log_writes without partitions, after which brokers check all their groups.
@@ -13,26 +12,6 @@ AS $$
 BEGIN
     INSERT INTO queen.log_writes (written_at, queue_ids, partition_ids, last_offsets) VALUES (clock_timestamp(), '{}', '{}', '{}');
     RETURN NULL;
-END
-$$;
-
-DO $$
-BEGIN
-    IF NOT EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgrelid = 'queen.queues'::regclass AND tgname = 'trg_queue_changed') THEN
-        CREATE TRIGGER trg_queue_changed AFTER UPDATE OF tenant_id, delayed_processing, window_buffer ON queen.queues
-            FOR EACH ROW WHEN (OLD.tenant_id <> NEW.tenant_id OR OLD.delayed_processing IS DISTINCT FROM NEW.delayed_processing
-                               OR OLD.window_buffer IS DISTINCT FROM NEW.window_buffer)
-            EXECUTE FUNCTION queen.log_record_change_v1();
-    END IF;
-END
-$$;
-
-DO $$
-BEGIN
-    IF NOT EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgrelid = 'queen.consumer_groups_metadata'::regclass AND tgname = 'trg_group_changed') THEN
-        CREATE TRIGGER trg_group_changed AFTER UPDATE OF moved_at OR DELETE ON queen.consumer_groups_metadata
-            FOR EACH ROW EXECUTE FUNCTION queen.log_record_change_v1();
-    END IF;
 END
 $$;
 

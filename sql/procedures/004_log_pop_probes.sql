@@ -6,8 +6,7 @@
 --   r_held    writes cannot make a claim worthwhile, because all that the pop waits for is held
 --   r_due_us  the microseconds until a hold ends, or NULL if none ends soon
 --
--- Locks: none. Re-applying is safe because each function is replaced, or dropped and created in one
--- transaction.
+-- Locks: none.
 
 -- Lists the partitions that have offsets beyond the group's cursor, were written since the watermark
 -- p_since and are not held at p_now. r_pending leaves out what retention has deleted. The function is

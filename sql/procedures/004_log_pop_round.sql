@@ -6,12 +6,6 @@
 --
 -- Locks: that of register_writer_v1, and log_consumers rows FOR UPDATE SKIP LOCKED. A cursor that the transaction has
 -- already updated also needs its partition row FOR KEY SHARE, which lock_timeout bounds.
--- An upgrade adds the column in its own transaction, which takes ACCESS EXCLUSIVE and changes only the catalogue.
--- Re-applying is safe: the column is only added, and the function keeps its signature.
-
--- The last autoAck claim of a round: a hash of its lease id, its first offset and its last. While the cursor is still
--- there, log_return_leases_v1 can undo a claim whose messages reached no consumer.
-ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS auto_acked BIGINT[];
 
 -- A request is one element of each of p_tenants to p_ends. Its candidates follow those of the request before, up to
 -- the position in p_ends. They are as in log_claim_v2, and a group has each at most once. p_known_* name the

@@ -4,8 +4,6 @@
 -- LOCKED. The queue of a new watermark is locked FOR SHARE SKIP LOCKED. FOR KEY SHARE would not do: on a
 -- row that was just updated it waits for the holder of the new version, which may be a deletion that
 -- is waiting for this pop's cursors.
---
--- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
 -- Maintains the empty-scan watermarks after a scan at p_now found nothing to claim. A watermark moves
 -- only if nothing is pending even when leases are ignored, because a backlog behind a lease must stay
@@ -260,13 +258,3 @@ BEGIN
         v_queues, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from, FALSE) AS x;
 END
 $$;
-
--- Functions of earlier generations are dropped last, after all their callers have been replaced.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_register_group_v1(UUID, UUID, TEXT, TEXT, TEXT, BOOLEAN);
-DROP FUNCTION IF EXISTS queen.log_seed_group_v1(TEXT, TEXT, UUID, INTEGER, UUID);
-DROP FUNCTION IF EXISTS queen.log_seed_page_v1(UUID, TEXT, TEXT, TIMESTAMPTZ, BOOLEAN, UUID, INTEGER);
-DROP FUNCTION IF EXISTS queen.log_pop_pack_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN);
-DROP FUNCTION IF EXISTS queen.log_pop_pack_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN,
-                                              UUID[], BIGINT[], TIMESTAMPTZ[]);
-COMMIT;

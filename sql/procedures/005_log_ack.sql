@@ -19,41 +19,6 @@
 -- the order of (partition_id, consumer_group COLLATE "C"). A second update of a cursor in one
 -- transaction rechecks the foreign key, which takes the partition row FOR KEY SHARE. A transaction that
 -- holds a partition row FOR UPDATE must therefore never wait for a cursor.
---
--- Re-applying is safe because the table and its indexes are only created, and each function is
--- replaced, or dropped and created in one transaction.
-
--- A dead letter is a copy that outlives its segment, so partition_id has no foreign key. Only an
--- operator, a replay or the deletion of the queue removes a row.
-CREATE TABLE IF NOT EXISTS queen.log_dlq (
-    id             UUID PRIMARY KEY DEFAULT gen_random_uuid(),
-    partition_id   UUID NOT NULL,
-    consumer_group TEXT NOT NULL,
-    "offset"       BIGINT NOT NULL,
-    message_id     UUID,
-    transaction_id TEXT,
-    payload        JSONB,
-    error          TEXT,
-    retry_count    INTEGER,
-    failed_at      TIMESTAMPTZ NOT NULL DEFAULT now()
-);
-
-CREATE INDEX IF NOT EXISTS idx_log_dlq_partition_failed_at ON queen.log_dlq (partition_id, failed_at DESC);
-
--- These indexes serve the listing across partitions and the lookup of one message. Dead letters are
--- written so rarely that their cost does not matter.
-CREATE INDEX IF NOT EXISTS idx_log_dlq_failed_at ON queen.log_dlq (failed_at DESC, id DESC);
-CREATE INDEX IF NOT EXISTS idx_log_dlq_offset ON queen.log_dlq (partition_id, "offset");
-
--- Generation 1 had an index on worker_id, which prevents HOT updates (see log_find_leases_v1). The
--- catalogue is checked first, so that no lock is taken once the index is gone.
-DO $$
-BEGIN
-    IF to_regclass('queen.idx_log_consumers_worker') IS NOT NULL THEN
-        DROP INDEX IF EXISTS queen.idx_log_consumers_worker;
-    END IF;
-END
-$$;
 
 -- Returns the reason why a worker may not change a cursor, or NULL if it may. An empty worker skips the
 -- check. The function is VOLATILE because the clock must be read after any wait for the row lock.
@@ -112,10 +77,6 @@ $$;
 --
 -- queen.ack calls this function with the owner's rights. Without a pinned search_path, an application
 -- could call it first, so that its session compiles it with types from pg_temp.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER);
-DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER, BOOLEAN);
-DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER, BOOLEAN, BOOLEAN);
 CREATE OR REPLACE FUNCTION queen.log_ack_at_v1(
     p_partition_id UUID,
     p_group        TEXT,
@@ -181,7 +142,6 @@ BEGIN
     END LOOP;
 END
 $$;
-COMMIT;
 
 -- Returns the concatenated hashes of the offsets in (p_after, p_end]; fewer if a sidecar row is missing.
 -- The body is a single SELECT, so that the planner inlines it.

@@ -2,8 +2,6 @@
 --
 -- Locks: one log_consumers row FOR UPDATE, until the caller's transaction ends. A second call for that
 -- cursor also takes the partition row FOR KEY SHARE (see 005_log_ack.sql).
---
--- Re-applying is safe because the functions are replaced with the same signatures, which keeps their grants.
 
 -- Does the work of queen.ack with the rights of the schema's owner.
 --
@@ -15,7 +13,6 @@
 --
 -- A halted cursor has no lease, so no call passes a halt (invariant no-ack-passes-a-halt). A sequential
 -- scan would make serializable transactions on different cursors conflict.
-BEGIN;
 CREATE OR REPLACE FUNCTION queen.application_ack_v1(
     p_caller queen.application_caller, p_partition_id UUID, p_consumer_group TEXT, p_lease_id TEXT, p_offset BIGINT)
 RETURNS VOID
@@ -94,5 +91,3 @@ BEGIN
     PERFORM queen.application_ack_v1(CURRENT_USER::TEXT COLLATE "default", partition_id, consumer_group, lease_id, "offset");
 END
 $$;
-SELECT queen.application_close_v1();
-COMMIT;

@@ -1,19 +1,6 @@
 -- Storing a dead letter. SQL cannot decode a segment, so the broker reads the message and passes it in.
 --
--- Locks: one log_consumers row FOR UPDATE. An upgrade takes the locks described in 001_log_schema.sql.
--- Re-applying is safe: existing objects are left alone, and the function keeps its signature.
-
--- If it is not NULL, the payload is an envelope under this key (invariant encryption-in-sql). Otherwise
--- the payload is the user's, whatever its form.
-ALTER TABLE queen.log_dlq ADD COLUMN IF NOT EXISTS key_id TEXT;
-
--- The headers of the message, or NULL.
-ALTER TABLE queen.log_dlq ADD COLUMN IF NOT EXISTS headers JSONB;
-CREATE INDEX IF NOT EXISTS idx_log_dlq_key ON queen.log_dlq (key_id) WHERE key_id IS NOT NULL;
-
--- The envelope of the error, or NULL (001_log_schema_keys_errors.sql). Its key can be newer than that of the payload.
-ALTER TABLE queen.log_dlq ADD COLUMN IF NOT EXISTS sealed_error JSONB;
-CREATE INDEX IF NOT EXISTS idx_log_dlq_error_key ON queen.log_dlq ((sealed_error ->> 'kid')) WHERE sealed_error IS NOT NULL;
+-- Locks: one log_consumers row FOR UPDATE.
 
 -- Stores a dead letter and moves the cursor to its message. The lease, a wait and a halt end, and the
 -- next message starts with fresh budgets. The payload may be an envelope under the key p_key_id. In that case

@@ -1,11 +1,7 @@
 -- What follows a failure: the message at which a partition waits or has stopped.
 -- log_ack_decide_v3 applies these rules.
 --
--- Locks: none. An upgrade takes the locks described in 001_log_schema_holds.sql.
--- Re-applying is safe: the column is only added, and the functions keep their signatures.
-
--- The message that the partition waits for. It has no meaning without retry_at.
-ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS failed_offset BIGINT;
+-- Locks: none.
 
 -- Returns the offset that no ack may reach, or NULL if there is none: that of a halted message, or of one
 -- that is given up and not yet a dead letter. Such a cursor has no lease, so positional acks need no check.

@@ -1,7 +1,7 @@
 -- Finds the offsets of the messages that an ack names by the hashes of their transaction ids. The
 -- hashes are stored in the sidecar, queen.log_txns. log_ack_seek_v2 is the entry point.
 --
--- Locks: none. Re-applying is safe because every function is replaced with the same signature.
+-- Locks: none.
 
 -- Returns, for each hash, the lowest offset in [p_low, p_high] at which it occurs in the sidecar rows
 -- with p_from <= base_offset <= p_to, or NULL.

@@ -2,8 +2,6 @@
 -- counts retries, and decides when a partition waits or halts and when a message becomes a dead letter.
 --
 -- Locks: one log_consumers row FOR UPDATE, taken after the search for the ids.
---
--- Re-applying is safe because each function is replaced with the same signature.
 
 -- Builds the result of an ack that did nothing because it first needs the ids of a purged range.
 CREATE OR REPLACE FUNCTION queen.log_ack_purged_v1(p_purged INT8RANGE)

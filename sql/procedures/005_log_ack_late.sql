@@ -2,7 +2,6 @@
 -- (invariant failures-are-kept).
 --
 -- Locks: one log_consumers row, taken after the search for the ids.
--- Re-applying is safe because the function is replaced with the same signature.
 
 -- Takes the items of such an ack, whose p_offsets are negative where they have none. "offsets" has for each item the offset
 -- of its message if that was completed implicitly, and otherwise null. The caller stores those as dead letters, and checks

@@ -2,8 +2,6 @@
 --
 -- Locks: a renewal and a return take log_consumers rows FOR UPDATE in the order given in
 -- 005_log_ack.sql. The other functions take none.
---
--- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
 -- Returns the cursors on which the workers hold live leases, by scanning all cursors. An index on
 -- worker_id would prevent HOT updates and add over half to the WAL of every lease and ack, while few
@@ -20,8 +18,6 @@ $$;
 
 -- Renews the live leases of a worker on the given cursors. It never shortens a lease or revives an
 -- expired one. Without p_wait, locked cursors are skipped, and "locked" is their number if there are any.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_renew_lanes_v1(TEXT, INTEGER, UUID[], TEXT[]);
 CREATE OR REPLACE FUNCTION queen.log_renew_lanes_v1(
     p_worker TEXT, p_seconds INTEGER, p_pids UUID[], p_groups TEXT[], p_wait BOOLEAN DEFAULT TRUE)
 RETURNS JSONB
@@ -67,7 +63,6 @@ BEGIN
         || CASE WHEN v_locked > 0 THEN jsonb_build_object('locked', v_locked) ELSE '{}' END;
 END
 $$;
-COMMIT;
 
 -- Returns the committed offset of a group, or NULL if it has no cursor.
 CREATE OR REPLACE FUNCTION queen.log_cursor_v1(p_partition_id UUID, p_group TEXT)

@@ -1,7 +1,6 @@
 -- What a consumer asks and reports while it works on a leased batch.
 --
 -- Locks: log_isolate_lease_v1 takes one log_consumers row FOR UPDATE SKIP LOCKED.
--- Re-applying is safe because every function is replaced with the same signature.
 
 -- Returns the state of each lease on its cursor: held, paused (held, but the group is paused there) or ended.
 -- A lease on a missing partition, or on one of another tenant, has ended.

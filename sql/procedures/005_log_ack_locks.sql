@@ -2,7 +2,6 @@
 -- transaction lasts (invariant application-delays-one-cursor).
 --
 -- Locks: log_consumers rows FOR SHARE, one at a time, each released at once.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Precedes a call that will lock these cursors after other rows. It waits until each has been free, so
 -- that the wait holds nothing that others need, and raises 55P03 after p_wait_ms. It also passes that

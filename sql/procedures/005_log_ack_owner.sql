@@ -3,7 +3,6 @@
 -- passes to another tenant and ids are never reused.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns those of p_pids that exist and belong to the tenant, in no particular order.
 CREATE OR REPLACE FUNCTION queen.log_owned_partitions_v1(p_tenant UUID, p_pids UUID[])

@@ -1,13 +1,7 @@
 -- Recognising a repeated transaction or stream cycle by the digest of its request (invariant acks-apply-once).
 -- This is needed if its ack would be taken for that of another message, because it has no offset.
 --
--- Locks: the caller holds the cursor FOR UPDATE. An upgrade adds each column in its own transaction, which takes
--- ACCESS EXCLUSIVE and changes only the catalogue.
--- Re-applying is safe: the columns are only added, and the functions keep their signatures.
-
--- The digests of the latest such requests, newest first, and the result of log_digest_scope_v1 for which they are valid.
-ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS digests BYTEA[];
-ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS digest_scope TEXT;
+-- Locks: the caller holds the cursor FOR UPDATE.
 
 -- How many digests a cursor keeps. A request that arrives late may follow others.
 CREATE OR REPLACE FUNCTION queen.log_max_digests_v1()

@@ -3,7 +3,6 @@
 -- It shares its transaction with pushes and claims, so it raises no error for a suspended tenant.
 --
 -- Locks: that of register_writer_v1, and log_consumers rows FOR UPDATE SKIP LOCKED.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Reports whether the queue of a partition is neither being deleted nor that of a suspended tenant.
 CREATE OR REPLACE FUNCTION queen.log_partition_active_v1(p_pid UUID)

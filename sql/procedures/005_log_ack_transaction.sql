@@ -3,8 +3,6 @@
 -- Locks, in this order: queen.kv rows, queen.log_timers rows (024 and 025 give their order), queue rows
 -- and provisioning inserts, log_partitions rows FOR NO KEY UPDATE ascending by id, then log_consumers
 -- rows as in 005_log_ack.sql. Acknowledged ids are searched for before any lock is taken.
---
--- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
 -- Converts one ack of a transaction into the arguments of log_ack_by_hash_v3. The query does not sort,
 -- so the arrays keep the order of the items.
@@ -46,8 +44,6 @@ $$;
 -- the cursor's lease must be live and in that list. If both are missing or empty, no lease is checked.
 -- p_found is the result of log_transaction_seek_v1. "delays", "errors" and "sealedErrors" are as for log_ack_decide_v3.
 -- "digest" identifies the request, in hexadecimal digits, if its items do not show a repeat for certain.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_transaction_ack_v1(UUID, UUID, TEXT, JSONB);
 CREATE OR REPLACE FUNCTION queen.log_transaction_ack_v1(p_pid UUID, p_group TEXT, p_ack JSONB, p_found JSONB)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -149,7 +145,6 @@ BEGIN
     RETURN v_result;
 END
 $$;
-COMMIT;
 
 -- Raises if an item of an ack had no effect, because the rest of the transaction would then be committed
 -- twice: now and with the ack that did or will settle the message. p_result is that of log_transaction_ack_v1.

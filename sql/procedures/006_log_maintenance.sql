@@ -12,26 +12,11 @@
 -- Locks: a step locks exactly one partition row FOR NO KEY UPDATE, so it cannot deadlock with
 -- transactions that lock several. Segments, sidecar rows and history rows come after it, and so do
 -- the locks of sqs_trim_v1.
--- Adding a column takes ACCESS EXCLUSIVE on retention_history briefly and changes only the catalogue.
--- Building an index blocks retention meanwhile.
--- Re-applying is safe: CREATE OR REPLACE, and indexes and columns that are added only if missing.
 --
 -- The PL/pgSQL functions force index scans in key order. A plan made on a small table would scan or
 -- sort, and would keep doing so on a partition with a million segments. log_retention_reach_v1 and
 -- log_retention_decide_v1 inherit these settings from their callers, because setting them again
 -- would noticeably slow down small steps.
-
--- The owner of a history row after its partition has been deleted. NULL means the default tenant.
-ALTER TABLE queen.retention_history ADD COLUMN IF NOT EXISTS tenant_id UUID;
-
--- The row of a shared step, or of a cleanup by partitionIdleSeconds, names only its queue, and counts its partitions.
--- queue_id is NULL in other partition events and in rows from before generation 7.
-ALTER TABLE queen.retention_history ADD COLUMN IF NOT EXISTS queue_id UUID;
-ALTER TABLE queen.retention_history ADD COLUMN IF NOT EXISTS partitions INT NOT NULL DEFAULT 1;
-CREATE INDEX IF NOT EXISTS idx_retention_history_queue ON queen.retention_history (queue_id) WHERE queue_id IS NOT NULL;
-
--- Used by the retention analytics and by the purge of old history.
-CREATE INDEX IF NOT EXISTS idx_retention_history_executed_at ON queen.retention_history (executed_at DESC);
 
 -- Reports whether a queue's tenant is suspended. Maintenance leaves such a queue alone (invariant suspended-tenants).
 CREATE OR REPLACE FUNCTION queen.queue_suspended_v1(p_queue_id UUID)
@@ -213,9 +198,6 @@ EXCEPTION WHEN disk_full THEN
     NULL;
 END
 $$;
-
--- Counts the partitions whose offsets a full disk has left behind. Unlike a row, a sequence needs no new space.
-CREATE SEQUENCE IF NOT EXISTS queen.offsets_left_behind;
 
 -- Moves only the offsets of a locked partition, after its whole update has failed on a full disk. No index has
 -- them, so the new row version needs only the room that the fillfactor leaves in its page. If that is taken too,

@@ -2,11 +2,6 @@
 --
 -- Locks: the partitions FOR UPDATE by ascending id in one statement, then their cursors by
 -- ascending (partition_id, consumer_group). Both use SKIP LOCKED, so the cleanup waits for neither.
--- An upgrade builds the indexes under SHARE.
--- Re-applying is safe: the indexes are left alone if they exist, and the functions are replaced.
-
-CREATE INDEX IF NOT EXISTS idx_queues_partition_idle ON queen.queues (id) WHERE partition_idle_seconds > 0;
-CREATE INDEX IF NOT EXISTS idx_log_partitions_empty_by_queue ON queen.log_partitions (queue_id, last_write_at, id) WHERE oldest_live_at IS NULL;
 
 -- Reports whether a partition is empty and has been unused since the cutoff, or for its queue's partitionIdleSeconds
 -- if that is set. Returns NULL if it does not exist.

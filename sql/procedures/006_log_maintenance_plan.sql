@@ -5,7 +5,6 @@
 --
 -- Locks: only those of a SELECT, except that maintenance_clock_due_v1 locks one row of
 -- queen.system_state.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the maintenance work list: one row for each queue that has something due, with its
 -- cutoffs computed from a single now(). It costs two index probes per queue and reads no segments.

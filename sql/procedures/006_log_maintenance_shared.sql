@@ -14,7 +14,6 @@
 -- Locks: the partitions FOR NO KEY UPDATE SKIP LOCKED, by ascending id in one statement, so a step
 -- waits for none of them. Segments, sidecar rows and history rows come after that. They are read in a
 -- later statement, whose snapshot includes every push that held one of the locks. The locks of sqs_trim_v1 come last.
--- Re-applying is safe: CREATE OR REPLACE only.
 --
 -- Every table is reached through a lateral subquery, an array of keys or a ctid, because the order of a join
 -- would depend on statistics. A ctid stays valid, since its row changes only under the partition's lock.

@@ -3,7 +3,6 @@
 --
 -- Locks: the partitions to repair FOR NO KEY UPDATE SKIP LOCKED, by ascending id in one statement, then
 -- the locks of sqs_trim_v1.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Runs one step of the rescan that repairs age watermarks. It checks the next p_limit partitions by
 -- id against their offsets: a partition is empty exactly when its start offset is above

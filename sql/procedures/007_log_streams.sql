@@ -8,8 +8,6 @@
 --   4. The locks of log_push_multi_v1: queues, then the sink partitions by ascending id.
 --   5. The source cursor FOR UPDATE or, without an ack, the source partition FOR KEY SHARE.
 -- The order applies within one element. The broker sends one element per call.
---
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- The most state that one cycle may write or one read may return, in bytes.
 CREATE OR REPLACE FUNCTION queen.streams_max_bytes_v1()

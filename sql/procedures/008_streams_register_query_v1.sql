@@ -6,8 +6,6 @@
 --   2. The query's row FOR NO KEY UPDATE, which does not block cycles.
 --   3. For a reset or a deletion, the query's advisory lock, which waits for running cycles (007).
 --   4. State rows.
---
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Deletes up to 50,000 state rows of a query, and reports whether none is left. Until then the query
 -- is marked as clearing, so that no runner works with a part of its state. The caller has locked the

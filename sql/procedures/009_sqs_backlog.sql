@@ -5,10 +5,7 @@
 -- The functions for a partition return no row if it has no open message. The cursors then give the right numbers,
 -- also for a native group with the name __sqs__. A low COST keeps calls that never run from changing a caller's plan.
 --
--- Locks: only those of a SELECT. An upgrade builds the index under SHARE.
--- Re-applying is safe: the index is left alone if it exists, and the functions are replaced.
-
-CREATE INDEX IF NOT EXISTS idx_sqs_queues_dead_letter ON queen.sqs_queues (dead_letter_queue) WHERE dead_letter_queue IS NOT NULL;
+-- Locks: only those of a SELECT.
 
 -- Reports whether a tenant has an SQS queue, which reserves the group __sqs__.
 CREATE OR REPLACE FUNCTION queen.tenant_has_sqs_v1(p_tenant UUID)

@@ -1,7 +1,6 @@
 -- Reading the state of a stream query in one partition.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the state rows that pass all filters. A NULL filter passes every row, and p_keys has no
 -- repetitions. The body is a single SELECT, so that the planner inlines it.

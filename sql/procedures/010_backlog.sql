@@ -2,7 +2,6 @@
 -- in an SQS queue, whose open messages must be counted (009_sqs_backlog.sql).
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the creation time of the segment that contains an offset, or of the next segment if
 -- retention has deleted that one, or NULL if there is none. It costs two index probes, because the

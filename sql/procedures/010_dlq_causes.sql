@@ -4,10 +4,7 @@
 --
 -- SQL cannot read an encrypted error. A broker computes its cause and its signature, and searches it for errorContains.
 --
--- Locks: only those of a SELECT. An upgrade adds a column and a trigger to log_dlq, which changes
--- only the catalogue.
--- Re-applying is safe: each function is replaced, or dropped and created in one transaction, and a column and a trigger
--- are added only if missing.
+-- Locks: only those of a SELECT.
 
 -- Normalises an error text by replacing ids, dates and numbers with placeholders. services/internal/store does the same for encrypted ones.
 CREATE OR REPLACE FUNCTION queen.dlq_signature_v1(p_error TEXT)
@@ -29,10 +26,6 @@ AS $$
     SELECT left(encode(sha256(convert_to(queen.dlq_signature_v1(p_error), 'UTF8')), 'hex'), 32)
 $$;
 
--- The cause is stored because computing it for every row of a large backlog takes seconds. It is
--- NULL in rows written before generation 6.
-ALTER TABLE queen.log_dlq ADD COLUMN IF NOT EXISTS cause TEXT;
-
 -- Shortens the error of a dead letter, whoever writes it, and sets its cause.
 CREATE OR REPLACE FUNCTION queen.log_dlq_set_cause_v1()
 RETURNS TRIGGER
@@ -47,24 +40,9 @@ BEGIN
 END
 $$;
 
-DO $$
-BEGIN
-    IF NOT EXISTS (
-        SELECT 1 FROM pg_catalog.pg_trigger
-        WHERE tgrelid = 'queen.log_dlq'::regclass AND tgname = 'trg_dlq_cause'
-    ) THEN
-        CREATE TRIGGER trg_dlq_cause
-            BEFORE INSERT OR UPDATE OF error ON queen.log_dlq
-            FOR EACH ROW EXECUTE FUNCTION queen.log_dlq_set_cause_v1();
-    END IF;
-END
-$$;
-
 -- Reports whether a dead letter passes the filter keys errorContains and cause. The planner inlines
 -- it, and a custom plan removes the conditions of absent keys. An encrypted error contains the text if
 -- the id of its dead letter is a member of the filter key sealedMatches.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.dlq_error_matches_v1(JSONB, TEXT, TEXT);
 CREATE OR REPLACE FUNCTION queen.dlq_error_matches_v1(p_filters JSONB, p_error TEXT, p_cause TEXT, p_id UUID DEFAULT NULL, p_sealed JSONB DEFAULT NULL)
 RETURNS BOOLEAN
 LANGUAGE sql STABLE
@@ -74,7 +52,6 @@ AS $$
                 ELSE p_filters -> 'sealedMatches' ? p_id::TEXT END)
        AND (p_filters ->> 'cause' IS NULL OR COALESCE(p_cause, queen.dlq_cause_v1(p_error)) = p_filters ->> 'cause')
 $$;
-COMMIT;
 
 -- Returns the encrypted errors of the dead letters that match the filter keys of get_dlq_summary_v1, apart from errorContains.
 -- The planner inlines it, so the rows are sent as they are found.

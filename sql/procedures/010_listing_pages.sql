@@ -5,7 +5,6 @@
 -- deletes. "next" is present only if more rows follow.
 --
 -- Locks: none.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Builds a page from up to p_limit + 1 rows. If the extra row is present, "next" is the page
 -- token.

@@ -13,7 +13,6 @@
 -- The group __sqs__ adds the locks of 002_sqs_schema_log.sql.
 -- The broker works in steps of a few thousand partitions, one transaction each, so a failure can
 -- leave some partitions changed and others not.
--- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
 
 -- Starts a change to a group's cursors in one queue by taking the locks that precede the partition
 -- locks. Returns the queue id, or NULL for an unknown queue.
@@ -236,8 +235,6 @@ $$;
 
 -- Seeks in one partition. With p_offset, the next message is the one at that offset, which may lie
 -- anywhere from the first retained message to the next one to be written.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_seek_partition_v1(TEXT, TEXT, TEXT, BOOLEAN, TIMESTAMPTZ, UUID);
 CREATE OR REPLACE FUNCTION queen.log_seek_partition_v1(
     p_group     TEXT,
     p_queue     TEXT,
@@ -279,7 +276,6 @@ BEGIN
         || queen.log_seek_target_v1(v_to_end, p_timestamp) || jsonb_strip_nulls(jsonb_build_object('offset', p_offset));
 END
 $$;
-COMMIT;
 
 -- Runs one step of deleting a group from a queue or, if p_queue is NULL, deletes its subscriptions
 -- by namespace and task. r_after, r_done and r_answer are as in log_seek_step_v1.

@@ -1,7 +1,6 @@
 -- Listings of consumer groups, their positions and their lag.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the whole seconds since p_at, or 0 if p_at is NULL or in the future.
 CREATE OR REPLACE FUNCTION queen.seconds_since_v1(p_at TIMESTAMPTZ)

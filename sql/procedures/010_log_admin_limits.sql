@@ -1,7 +1,6 @@
 -- Setting and reading the rate limits of a consumer group.
 --
 -- Locks: as for a pause (010_log_admin_pauses.sql), with the row of log_limits in place of the pause's.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the limits of a group in a queue, with nulls for those that it lacks.
 CREATE OR REPLACE FUNCTION queen.log_limits_v1(p_tenant UUID, p_queue TEXT, p_group TEXT)

@@ -3,7 +3,6 @@
 -- Locks: those of 010_log_admin.sql, in its order, with the pause rows after the cursors. A pause
 -- first takes the queue row FOR NO KEY UPDATE, see 001_log_schema_pauses.sql. The group's advisory
 -- locks exclude every other transaction that would wait for its pause rows.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Reports whether a group has a subscription or a cursor in a queue.
 CREATE OR REPLACE FUNCTION queen.log_group_reads_v1(p_queue_id UUID, p_group TEXT)

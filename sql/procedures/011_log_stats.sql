@@ -2,7 +2,6 @@
 -- only the open messages of SQS queues are counted (010_backlog.sql). The other 011 files build on these functions.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- The scalar form of log_pending_since_v1.
 CREATE OR REPLACE FUNCTION queen.log_oldest_pending_at_v1(p_pid UUID, p_wanted BIGINT)

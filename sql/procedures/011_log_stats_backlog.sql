@@ -4,23 +4,6 @@
 -- Locks: a refresh tries the advisory lock hashtextextended('backlog', 46), and takes no sample without it.
 -- Only the erasure of a tenant also deletes counts. The tables
 -- do not refer to queues, so the counts of a deleted queue expire like any others.
--- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
-
-CREATE TABLE IF NOT EXISTS queen.backlog_samples (
-    sampled_at TIMESTAMPTZ PRIMARY KEY,
-    keep_until TIMESTAMPTZ NOT NULL
-);
-SELECT queen.grant_added_table_v1('queen.backlog_samples', '{INSERT,DELETE}');
-
--- A count of 0 has no row. The queue_id of a tenant's total is the nil UUID.
-CREATE TABLE IF NOT EXISTS queen.backlog_counts (
-    sampled_at TIMESTAMPTZ NOT NULL REFERENCES queen.backlog_samples (sampled_at) ON DELETE CASCADE,
-    tenant_id  UUID NOT NULL,
-    queue_id   UUID NOT NULL,
-    pending    BIGINT NOT NULL,
-    PRIMARY KEY (sampled_at, tenant_id, queue_id)
-);
-SELECT queen.grant_added_table_v1('queen.backlog_counts', '{INSERT,DELETE}');
 
 -- The first sample in each interval of r_step is kept for r_keep.
 CREATE OR REPLACE FUNCTION queen.backlog_steps_v1()

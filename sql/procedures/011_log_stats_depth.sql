@@ -1,7 +1,6 @@
 -- The depth of a queue.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: the DROP shares a transaction with its CREATE.
 
 -- Returns the backlog of a queue for its slowest group or for p_group, or NULL for an unknown
 -- queue. A partition in which the group has no position counts as entirely pending. With p_list, at
@@ -10,8 +9,6 @@
 -- Holds and conflation belong to a group, so they count only if p_group is given. Nothing in a held
 -- partition is ready. A conflating group runs its handler once per partition, so its effective
 -- counts are numbers of partitions.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_queue_depth_v1(TEXT, TEXT, UUID);
 CREATE OR REPLACE FUNCTION queen.log_queue_depth_v1(
     p_queue  TEXT,
     p_group  TEXT DEFAULT NULL,
@@ -97,4 +94,3 @@ BEGIN
     RETURN jsonb_build_object('queue', p_queue, 'group', p_group) || v_sums;
 END
 $$;
-COMMIT;

@@ -1,7 +1,6 @@
 -- The management views of queues: the list and the details.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
 
 -- Counts the segments and retained messages of one queue. Returns zeros for an unknown queue.
 CREATE OR REPLACE FUNCTION queen.log_queue_message_stats_v1(
@@ -67,8 +66,6 @@ $$;
 --
 -- Each call is planned afresh, because hash aggregation suits a large tenant and index scans suit a
 -- small one.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.list_queues_v1(UUID);
 CREATE OR REPLACE FUNCTION queen.list_queues_v1(
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001',
     p_cached BOOLEAN DEFAULT FALSE
@@ -115,7 +112,6 @@ BEGIN
     RETURN queen.tenant_usage_v1(p_tenant) || jsonb_build_object('queues', v_queues);
 END
 $$;
-COMMIT;
 
 -- Builds the message counts as a JSON object. "failed" is null rather than 0, because failures are
 -- not counted per partition.
@@ -132,8 +128,6 @@ $$;
 -- Returns a queue's partitions by name, and the totals over all of them. At most 10,000 partitions
 -- are listed, which keeps the response under 5 MB; r_more reports that there are others. p_activity
 -- adds consumer activity. Without p_list only the totals are computed, and r_partitions is NULL.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.queue_partitions_v1(UUID, BOOLEAN);
 CREATE OR REPLACE FUNCTION queen.queue_partitions_v1(p_queue UUID, p_activity BOOLEAN, p_list BOOLEAN DEFAULT TRUE)
 RETURNS TABLE (r_partitions JSONB, r_totals JSONB, r_more BOOLEAN)
 LANGUAGE plpgsql STABLE
@@ -180,12 +174,9 @@ BEGIN
     FROM parts AS l;
 END
 $$;
-COMMIT;
 
 -- Returns one queue with its options and, if p_list, its partitions. partitionsTruncated is present
 -- only if the list is incomplete.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.get_queue_v2(TEXT, UUID);
 CREATE OR REPLACE FUNCTION queen.get_queue_v2(
     p_queue_name TEXT,
     p_tenant     UUID DEFAULT '00000000-0000-0000-0000-000000000001',
@@ -231,13 +222,10 @@ BEGIN
     || CASE WHEN v_details.r_more THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB;
 END
 $$;
-COMMIT;
 
 -- Returns the status view of one queue: six of its options, and the consumer activity on its
 -- partitions. encryptionActive tells whether the calling broker encrypts payloads for the queue.
 -- p_list is as in get_queue_v2.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.get_queue_detail_v2(TEXT, UUID);
 CREATE OR REPLACE FUNCTION queen.get_queue_detail_v2(
     p_queue_name TEXT,
     p_tenant     UUID DEFAULT '00000000-0000-0000-0000-000000000001',
@@ -280,4 +268,3 @@ BEGIN
     || CASE WHEN v_details.r_more THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB;
 END
 $$;
-COMMIT;

@@ -15,7 +15,6 @@
 -- The advisory lock 737002 allows one scheduled refresh across all replicas.
 -- log_refresh_all_stats_v1 does not take it, and skips the rows that a concurrent refresh is
 -- writing.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the rows of log_stats_page_v1 for SQS queues, which need nested loops.
 CREATE OR REPLACE FUNCTION queen.sqs_stats_page_v1(p_queues UUID[], p_first UUID, p_last UUID)

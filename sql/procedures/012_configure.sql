@@ -5,11 +5,6 @@
 --
 -- Locks: configuring locks one queue row FOR NO KEY UPDATE, which does not block pushes
 -- or pops. The unique index on (tenant_id, name) serialises concurrent creation.
--- An upgrade from before generation 9 takes ACCESS EXCLUSIVE on queues once.
--- Re-applying is safe: the functions are replaced, and the conversion runs only while retry_delay has its former default.
---
--- The file is one transaction, because its functions give the converted values their meaning.
-BEGIN;
 
 -- Lists every queue option: its name in the API, its column in queen.queues, its type, the
 -- built-in default that configure writes, and the range to which an integer is clamped. A queue that a
@@ -328,39 +323,3 @@ AS $$
     FROM queen.new_queue_options_v1(p_tenant, p_queue) AS d WHERE d.r_options <> '{}'
     LIMIT 1
 $$;
-
--- Before generation 9, retryDelay and maxSize applied only together with a flag. This sets those without it to 0, so that
--- no queue changes its behaviour, and only then gives new queues a delay.
-DO $$
-DECLARE
-    v_tenant  UUID;
-    v_options JSONB;
-    v_shared  JSONB;
-    v_all     JSONB;
-BEGIN
-    IF NOT EXISTS (
-        SELECT FROM pg_catalog.pg_attrdef AS d JOIN pg_catalog.pg_attribute AS a ON a.attrelid = d.adrelid AND a.attnum = d.adnum
-        WHERE d.adrelid = 'queen.queues'::regclass AND a.attname = 'retry_delay' AND pg_catalog.pg_get_expr(d.adbin, d.adrelid) = '1000'
-    ) THEN
-        RETURN;
-    END IF;
-    ALTER TABLE queen.queues ALTER retry_limit SET DEFAULT 10, ALTER retry_delay SET DEFAULT 2000, ALTER retry_backoff SET DEFAULT 2;
-    UPDATE queen.queues
-    SET retry_delay = CASE WHEN retry_delay_active THEN retry_delay ELSE 0 END, max_queue_size = CASE WHEN max_size_active THEN max_queue_size ELSE 0 END;
-
-    v_shared := (queen.queue_defaults_v1(NULL)).r_options;
-    FOR v_tenant, v_options IN SELECT d.tenant_id, d.options FROM queen.queue_defaults AS d UNION ALL SELECT NULL, v_shared LOOP
-        -- A tenant's value did not take the installation's flag, and a delay of 1000 did not imply its own.
-        v_all := v_shared - CASE WHEN v_options ? 'retryDelay' THEN 'retryDelayActive' ELSE '' END
-            - CASE WHEN v_options ? 'maxSize' THEN 'maxSizeActive' ELSE '' END || v_options;
-        v_options := queen.queue_options_without_flags_v1((v_options - 'ttl')
-            || CASE WHEN v_options ?| '{retryDelay,retryDelayActive}' THEN jsonb_build_object('retryDelay', COALESCE(v_all -> 'retryDelay', '1000'),
-                   'retryDelayActive', COALESCE(v_all -> 'retryDelayActive', to_jsonb(v_all -> 'retryDelay' <> '1000'))) ELSE '{}' END
-            || CASE WHEN v_options ? 'maxSizeActive' THEN jsonb_build_object('maxSize', COALESCE(v_all -> 'maxSize', '0')) ELSE '{}' END);
-        UPDATE queen.queue_defaults AS d SET options = v_options, columns = queen.queue_columns_v1(v_options) WHERE d.tenant_id = v_tenant;
-        UPDATE queen.system_state AS s SET value = jsonb_build_object('options', v_options, 'columns', queen.queue_columns_v1(v_options))
-        WHERE s.key = 'queue_defaults' AND v_tenant IS NULL;
-    END LOOP;
-END
-$$;
-COMMIT;

@@ -1,7 +1,6 @@
 -- Writing and showing the defaults of new queues (001_log_schema_defaults.sql), and finding queues that need them.
 --
 -- Locks: the row of the defaults.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Describes the defaults that apply to a tenant. "effective" has every option as /configure would set it in a new queue.
 -- "options" are the tenant's own or, if it has none, the installation's, and "installation" has the latter in either case.

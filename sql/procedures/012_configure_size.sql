@@ -1,13 +1,7 @@
 -- The reads behind the queue option maxSize. Brokers count the pending messages themselves, so the
 -- bound does not depend on a maintainer.
 --
--- Locks: only those of a SELECT. An upgrade builds the index under SHARE.
--- Re-applying is safe: the index is left alone if it exists, and the functions are replaced.
-
-CREATE INDEX IF NOT EXISTS idx_queues_max_size ON queen.queues (id) WHERE max_queue_size > 0;
-BEGIN;
-DROP INDEX IF EXISTS queen.idx_queues_bounded;
-COMMIT;
+-- Locks: only those of a SELECT.
 
 -- Lists the queues of all tenants that have a maxSize.
 CREATE OR REPLACE FUNCTION queen.bounded_queues_v1()

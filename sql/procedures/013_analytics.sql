@@ -3,7 +3,6 @@
 -- later, by 019_worker_metrics.sql.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the bucket width, in minutes, for a time series over the given window.
 CREATE OR REPLACE FUNCTION queen.metrics_bucket_minutes_v1(p_from TIMESTAMPTZ, p_to TIMESTAMPTZ)

@@ -1,7 +1,6 @@
 -- The listing of partitions that were written since a given time.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns a time before which all writes are visible: five seconds before the start of the oldest
 -- open transaction in this database, or before now. If other roles' sessions hide their start

@@ -1,7 +1,6 @@
 -- Analytics that read the log instead of the metrics tables: the push history and recently written partitions.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Counts pushed messages per time bucket, by the creation time of their segments. Empty buckets are
 -- 0. All filter keys are optional: from (default a day ago), to (now), interval (minute, hour or

@@ -16,7 +16,6 @@
 -- It takes the locks of a step for a queue with few partitions, and otherwise only the first. It then
 -- locks subscriptions, webhooks, statistics, the SQS queue and, with SKIP LOCKED, staged rows. For a queue with many partitions,
 -- it ends with the advisory lock log_writers_key_v1.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists the tables from which the steps delete, in order. r_key is the column that names the partition or
 -- the queue, and r_size the stored bytes of a row x. r_lock gives the lock order of a table whose rows

@@ -1,7 +1,6 @@
 -- Consumer groups: changing the subscription time. Seeks and deletions are in 010_log_admin.sql.
 --
 -- Locks: cursors FOR UPDATE SKIP LOCKED, the subscriptions by ascending id, then the watermarks by ascending queue id.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Sets, on all of a group's subscriptions, where the group starts in partitions that it has not
 -- read yet. It deletes the unused cursors that were created with their partition, so that their first contact

@@ -1,18 +1,6 @@
 -- When each consumer group last sent a pop, which the API calls a poll. Brokers collect their pops in memory and write every few seconds.
 --
 -- Locks: rows of consumer_polls only. A write takes them in key order, and the purge skips locked rows.
--- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
-
--- target is the result of consumer_poll_target_v1. Rows do not refer to queues, because a pop can
--- wait for a queue that does not exist yet.
-CREATE TABLE IF NOT EXISTS queen.consumer_polls (
-    tenant_id      UUID NOT NULL,
-    consumer_group TEXT NOT NULL,
-    target         BIGINT NOT NULL,
-    polled_at      TIMESTAMPTZ NOT NULL,
-    PRIMARY KEY (tenant_id, consumer_group, target)
-) WITH (fillfactor = 50);
-SELECT queen.grant_added_table_v1('queen.consumer_polls', '{INSERT,UPDATE,DELETE}');
 
 -- Identifies what a pop asked for: a queue, or labels. The other names are empty. The names themselves
 -- could exceed the size of an index entry.

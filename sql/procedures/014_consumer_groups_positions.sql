@@ -2,7 +2,6 @@
 -- or not it has a cursor there yet.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns one row for each group and partition of a tenant. Each of the other parameters filters
 -- unless it is NULL.

@@ -1,7 +1,6 @@
 -- Whether a group has passed some messages, for the requests that wait for that (invariant completed-is-certain).
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns where a group stands with the offsets p_from to p_to of a partition: completed, skipped, halted, paused, or NULL
 -- if it is on its way. p_start is the time from which the group is subscribed, or NULL. The function is inlined.

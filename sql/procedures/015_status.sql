@@ -2,7 +2,6 @@
 -- tables are created later, by 019_worker_metrics.sql.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Summarises the stored dead letters at a bounded cost. The result is exact for up to 10,000 of
 -- them. Above that, currentMessages is p_reconciled, affectedPartitions stops at 10,000, errors are

@@ -2,7 +2,6 @@
 -- return everything about a message except its content.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the status of a message.
 CREATE OR REPLACE FUNCTION queen.log_message_status_v1(p_dead BOOLEAN, p_done BIGINT, p_leased BOOLEAN, p_off BIGINT)

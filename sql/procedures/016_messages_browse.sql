@@ -6,7 +6,6 @@
 -- because a row's created_at is at most a second after its partition's log_written_at_v1.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the range of offsets in a partition that can contain messages with p_status, or no row if
 -- there is none. A NULL status matches every message. From the first open SQS message on, any status can occur,

@@ -3,15 +3,7 @@
 -- Locks: a replay runs the provisioning inserts and, for one group, log_hold_queues_v1. It then locks the destination
 -- partitions FOR NO KEY UPDATE, then the dead letters, each by ascending id. The opposite order would deadlock with
 -- delete_queue_v1, which holds the partitions while it deletes dead letters. The delete functions
--- lock only dead letters, by ascending id. An upgrade adds a column to log_dlq, which changes only
--- the catalogue, and builds an index under SHARE.
--- Re-applying is safe: each function is replaced, or dropped and created in one transaction, and the column and the
--- index are added only if missing.
-
--- The queues to which this dead letter's message has been replayed from another dead letter, such as
--- that of another group. A redrive to one of them does not replay it again.
-ALTER TABLE queen.log_dlq ADD COLUMN IF NOT EXISTS replayed_to TEXT[];
-CREATE INDEX IF NOT EXISTS idx_log_dlq_replayed ON queen.log_dlq (partition_id) WHERE replayed_to IS NOT NULL;
+-- lock only dead letters, by ascending id.
 
 -- Returns which message the message of a dead letter was a replay of, or NULL. A broker stores that in the header
 -- queen.replayOf, as the id, a colon and the transaction id, and responses show it apart from the headers.
@@ -133,8 +125,6 @@ $$;
 -- NULL and changes nothing if a dead letter is gone or, with p_once, was already replayed to p_queue.
 --
 -- With p_only_group, only that group receives the messages, so the dead letters of other groups stay as they are.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_dlq_move_v1(UUID, TEXT, UUID[], INT[], BYTEA[], BYTEA[], BIGINT[], INT[], UUID[], BOOLEAN);
 CREATE OR REPLACE FUNCTION queen.log_dlq_move_v1(
     p_tenant UUID, p_queue TEXT, p_pids UUID[], p_counts INT[], p_hashes BYTEA[], p_blobs BYTEA[], p_verified BIGINT[], p_windows INT[],
     p_ids UUID[], p_once BOOLEAN, p_only_group TEXT DEFAULT NULL)
@@ -184,7 +174,6 @@ BEGIN
     RETURN v_result;
 END
 $$;
-COMMIT;
 
 -- Appends a dead letter to a partition as a one-message segment and deletes it, creating the
 -- partition if needed. The result is 'moved' with the new offset, 'gone' if the dead letter does
@@ -193,8 +182,6 @@ COMMIT;
 --
 -- The window is searched before the partition is locked, so that only newer writes are probed under
 -- the lock (invariant no-dedup-scan-under-lock).
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_dlq_replay_v1(UUID, TEXT, TEXT, BYTEA, BYTEA, UUID);
 CREATE OR REPLACE FUNCTION queen.log_dlq_replay_v1(
     p_id         UUID,
     p_queue      TEXT,
@@ -253,7 +240,6 @@ BEGIN
     RETURN jsonb_build_object('result', 'moved', 'offset', v_result -> 'baseOffset');
 END
 $$;
-COMMIT;
 
 -- Deletes the dead letters of all groups for a partition and transaction id, and returns their
 -- number.

@@ -1,7 +1,6 @@
 -- Fetch: reading partitions from an offset, without a lease or a cursor.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the watermarks of each position, and one of these states:
 --

@@ -1,7 +1,6 @@
 -- The listings of dead letters and messages. 010_listing_pages.sql describes their paging.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists a tenant's dead letters, newest first. All filter keys are optional: queue, consumerGroup,
 -- partition (exact matches), from and to (failed_at, inclusive), limit (100), offset (0), after (a

@@ -2,7 +2,6 @@
 -- finds every retained message.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns up to p_limit messages from offset p_start downwards, as rows of list_messages_v1 without
 -- txnHash. Returns NULL if the tenant has no such partition.

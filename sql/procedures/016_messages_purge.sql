@@ -9,7 +9,6 @@
 --   2. For messages: partition rows FOR NO KEY UPDATE, cursors by (partition_id, consumer_group),
 --      subscription rows with SKIP LOCKED, their empty-scan watermarks, and the open messages and row of an SQS queue.
 --   3. For dead letters or traces: only those rows, by id.
--- Re-applying is safe: CREATE OR REPLACE only.
 --
 -- log_purge_step_v1 forces index scans in key order, as retention does, and the functions that it
 -- calls inherit its settings. They take the partitions of a page as p_pids.
@@ -159,8 +158,6 @@ $$;
 -- Lists the dead letters or traces that a purge deletes, in the order of the partitions. A dead
 -- letter that was stored after the cutoff is included if its message has been purged. With p_queue, the traces of its
 -- removed partitions follow, or of those named p_partition.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_purge_rows_v1(TEXT, UUID[], TIMESTAMPTZ);
 CREATE OR REPLACE FUNCTION queen.log_purge_rows_v1(p_what TEXT, p_pids UUID[], p_cutoff TIMESTAMPTZ, p_queue UUID, p_partition TEXT)
 RETURNS TABLE (r_ord INT, r_id UUID)
 LANGUAGE sql STABLE
@@ -181,7 +178,6 @@ AS $$
     WHERE p_what = 'traces' AND t.queue_id = p_queue AND (p_partition IS NULL OR t.partition_name = p_partition) AND t.created_at < p_cutoff
       AND NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = t.partition_id)
 $$;
-COMMIT;
 
 -- Runs one step of a purge: it deletes, or with p_dry_run counts, the 'messages', 'deadLetters' or
 -- 'traces' of up to p_partitions partitions whose names are not below p_from. A step deletes at most

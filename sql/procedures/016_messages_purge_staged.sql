@@ -10,7 +10,6 @@
 --
 -- Locks: the rows that it deletes from one staging table, in key order. A step takes no lock of the
 -- log, because a move locks staged rows first (invariant lock-order).
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Deletes, or with p_dry_run counts, one page of delayed messages. A NULL p_partition means all.
 CREATE OR REPLACE FUNCTION queen.log_purge_delayed_step_v1(

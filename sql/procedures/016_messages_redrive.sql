@@ -10,7 +10,6 @@
 --
 -- Locks: log_redrive_move_v1 runs the provisioning inserts and then takes the locks of
 -- log_dlq_move_v1. log_redrive_drop_v1 locks only dead letters, by ascending id.
--- Re-applying is safe: each function is replaced, or dropped and created in one transaction.
 
 -- Lists the dead letters that match a filter, each with what a redrive does with it:
 --   ready       it is replayed
@@ -168,8 +167,6 @@ $$;
 -- Appends one segment to each of the named partitions, which must be distinct, and deletes the dead
 -- letters p_ids. Returns FALSE and stores no message if another call has taken one of them. The
 -- dedup window is not searched, because the deletion already prevents a second copy. log_dlq_move_v1 describes p_only_group.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_redrive_move_v1(UUID, TEXT, TEXT[], INT[], BYTEA[], BYTEA[], UUID[]);
 CREATE OR REPLACE FUNCTION queen.log_redrive_move_v1(
     p_tenant UUID, p_queue TEXT, p_partitions TEXT[], p_counts INT[], p_hashes BYTEA[], p_blobs BYTEA[], p_ids UUID[], p_only_group TEXT DEFAULT NULL)
 RETURNS BOOLEAN
@@ -193,7 +190,6 @@ BEGIN
         p_only_group) IS NOT NULL;
 END
 $$;
-COMMIT;
 
 -- Lists the groups that have dead letters in a queue, with the oldest first, and whether each still reads the queue. p_group
 -- filters unless it is NULL.

@@ -1,11 +1,7 @@
 -- Searching all stored messages and all partition names. No index serves these searches, because every
 -- push would pay for it. They read partitions in the order of queue and name, a limited amount per call.
 --
--- Locks: only those of a SELECT. An upgrade builds the index under SHARE, which delays new dead letters.
--- Re-applying is safe: the index is only created, and the functions keep their signatures.
-
--- The hash keeps the entries small, whatever the length of an id.
-CREATE INDEX IF NOT EXISTS idx_log_dlq_transaction ON queen.log_dlq (hashtextextended(transaction_id, 0), failed_at);
+-- Locks: only those of a SELECT.
 
 -- Returns the queues that the filters of list_messages_v1 select.
 CREATE OR REPLACE FUNCTION queen.log_search_queues_v1(p_filters JSONB)

@@ -1,7 +1,6 @@
 -- Which groups have passed a message without completing it (001_log_schema_skipped.sql).
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Describes those of some messages that a group has skipped, naming up to p_groups groups for each. r_ord is
 -- the position in the aligned arrays.

@@ -4,15 +4,6 @@
 -- by partition and transaction id. The listings by name show only traces whose partition exists.
 --
 -- Locks: only those of a SELECT. record_trace_v1 inserts new rows and locks no existing ones.
--- An upgrade adds columns to message_traces, which changes only the catalogue, and builds an index under SHARE.
--- Re-applying is safe: CREATE OR REPLACE, and existing objects are left alone.
-
--- The owner of a trace after its partition has been deleted. NULL means the default tenant.
-ALTER TABLE queen.message_traces ADD COLUMN IF NOT EXISTS tenant_id UUID;
-
--- If it is not NULL, data is an envelope under this key (invariant encryption-in-sql).
-ALTER TABLE queen.message_traces ADD COLUMN IF NOT EXISTS key_id TEXT;
-CREATE INDEX IF NOT EXISTS idx_message_traces_key ON queen.message_traces (key_id) WHERE key_id IS NOT NULL;
 
 -- Records a consumer's trace event for a message, which need not exist. The keys are transactionId,
 -- partitionId, consumerGroup (default __QUEUE_MODE__), eventType (info), data ({}), workerId,

@@ -1,9 +1,6 @@
 -- Deleting traces that have reached their maximum age.
 --
--- Locks: the rows that it deletes. An upgrade blocks new traces while it builds the index.
--- Re-applying is safe: the index is only created, and the functions keep their signatures.
-
-CREATE INDEX IF NOT EXISTS idx_message_traces_created_at ON queen.message_traces (created_at);
+-- Locks: the rows that it deletes.
 
 -- Deletes the oldest traces from before p_cutoff, with their names, and returns their number. It stops
 -- after p_rows traces, or with the one that reaches 32 MiB.

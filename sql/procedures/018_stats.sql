@@ -3,19 +3,6 @@
 -- Locks: the rollup runs after the queue rows are written. It first waits for the system row, which
 -- serialises concurrent rollups. Two refreshes may see different labels, and each could otherwise
 -- wait for a row that the other has deleted. Readers take only the locks of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE, and a fillfactor that is set only where it is missing.
--- Setting it takes SHARE UPDATE EXCLUSIVE, which blocks no reader or writer.
-
-DO $$
-BEGIN
-    IF NOT EXISTS (
-        SELECT 1 FROM pg_catalog.pg_class AS c
-        WHERE c.oid = 'queen.stats'::regclass AND c.reloptions @> ARRAY['fillfactor=50']
-    ) THEN
-        ALTER TABLE queen.stats SET (fillfactor = 50);
-    END IF;
-END
-$$;
 
 -- Returns messages per second between two refreshes. The rate is 0 if there is no earlier refresh,
 -- if they are less than 3 s apart (too short to be meaningful), or if the count fell, as it does

@@ -1,7 +1,6 @@
 -- Pages of queues and of partitions, and the details of one partition.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists a page of a tenant's queues with the statistics of the last refresh. p_name is text that the
 -- name contains in any letter case. p_sort is name, pending, lag, deadLetters, size or partitions.

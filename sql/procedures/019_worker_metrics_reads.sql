@@ -2,7 +2,6 @@
 -- state.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Sums the replicas' counts into buckets of p_minutes. p_hostname and p_worker filter unless they
 -- are NULL. Gauges cover only brokers, because a maintainer's pool says nothing about requests, and

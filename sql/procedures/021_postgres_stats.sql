@@ -2,7 +2,6 @@
 --
 -- Locks: those of a SELECT on the statistics views. Reading relation sizes briefly takes ACCESS
 -- SHARE on each relation.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns p_part as a percentage of p_whole, or NULL if p_whole is 0.
 CREATE OR REPLACE FUNCTION queen.percentage_v1(p_part NUMERIC, p_whole NUMERIC)

@@ -1,7 +1,6 @@
 -- Reports on the messages that retention has deleted.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Builds the deletion counts as a JSON object.
 CREATE OR REPLACE FUNCTION queen.retention_figures_v1(

@@ -1,7 +1,6 @@
 -- The retention rules of each queue, and the groups for which old messages are kept.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists the groups that have not consumed a queue's messages from before p_cutoff, the oldest message
 -- first. It examines the p_limit partitions with the oldest messages; "truncated" reports that there

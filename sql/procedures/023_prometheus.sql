@@ -10,7 +10,6 @@
 -- sessions need pg_read_all_stats, and the WAL directory needs pg_monitor.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Maps every queue to a number for its name (r_name) and to the series it is reported under
 -- (r_shown and r_label): its own, or 0 and "other". Callers group by the numbers, because comparing

@@ -1,7 +1,6 @@
 -- The metrics of consumer groups.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Sums the lag of each group and queue over one page of at most p_limit partitions, by ascending id
 -- from p_first. r_next is where the next page starts, or NULL on the last page.

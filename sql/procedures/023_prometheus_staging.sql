@@ -6,7 +6,6 @@
 -- keep their size after a backlog is gone.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the ready messages of all tenants, up to p_cap, and the age of the oldest, and how late the
 -- most overdue schedule is. The age comes from the first row of each shard, so the cap does not affect it.

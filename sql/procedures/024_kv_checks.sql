@@ -6,7 +6,6 @@
 -- expression again in every transaction, so their number decides the overhead of a call.
 --
 -- Locks: none.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Validates a namespace and key. Returns NULL, or an error code followed by a space and a
 -- description. It avoids regular expressions, which cost more than reading a key.

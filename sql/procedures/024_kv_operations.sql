@@ -6,7 +6,6 @@
 -- successful write, the usual case, takes one statement.
 --
 -- Locks: the rows of the keys written. Callers keep the key order that 024_kv.sql describes.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the result of a write that was not applied, or raises an error if the write is required.
 -- The error detail is JSON rather than JSONB so that the value, which truncation may cut, comes

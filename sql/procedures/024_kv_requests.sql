@@ -3,7 +3,6 @@
 -- aborts the call and any enclosing transaction.
 --
 -- Locks: rows of queen.kv in the key order that 024_kv.sql describes.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- The general path of kv_apply_v1. Writes run in key order, and adjacent ones share a statement
 -- where possible. Keys that are only read are fetched in one statement; keys that are also written

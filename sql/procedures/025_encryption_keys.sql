@@ -2,7 +2,6 @@
 -- stops being needed as soon as its last row is deleted, by whatever means.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists the needed keys and the kinds of data that need them. It costs one index probe per key and
 -- table, because each probe continues after the previous id. Schedules, staged and delayed

@@ -6,23 +6,7 @@
 -- The timers behind a stuck one stay due, so every claim would read them before it reached other partitions. A claim
 -- therefore parks them, which hides them from the scans of the shards. They can still be claimed in their turn.
 --
--- Locks: rows of queen.log_timers, with SKIP LOCKED. An upgrade blocks the writers of timers while it builds the index.
--- Re-applying is safe: only missing objects are added, and functions use CREATE OR REPLACE.
-
--- If it is true, claimed_until is the end of the parking, and not of a backoff. A claim resets it.
-ALTER TABLE queen.log_timers ADD COLUMN IF NOT EXISTS parked BOOLEAN NOT NULL DEFAULT FALSE;
-
--- Identifies a timer's partition, which need not exist yet. With the names in the index instead of this hash, the
--- planner could choose it to find a timer by its key. The index stores the results, so they must never change.
-CREATE OR REPLACE FUNCTION queen.log_timer_partition_v1(p_tenant UUID, p_queue TEXT, p_partition TEXT)
-RETURNS BIGINT
-LANGUAGE sql IMMUTABLE PARALLEL SAFE
-AS $$
-    SELECT hashtextextended(p_partition, hashtextextended(p_queue, uuid_hash_extended(p_tenant, 0)))
-$$;
-
-CREATE INDEX IF NOT EXISTS idx_log_timers_order
-    ON queen.log_timers (queen.log_timer_partition_v1(tenant_id, queue, "partition"), deliver_at, message_id);
+-- Locks: rows of queen.log_timers, with SKIP LOCKED.
 
 -- Reports whether a segment of p_count claimed timers, which ends at the given one, would overtake another timer.
 -- A timer that no claim has touched does not count: it was committed after this claim, when it was already overdue.

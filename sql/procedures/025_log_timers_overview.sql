@@ -2,7 +2,6 @@
 -- because every schedule and claim would pay for it.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Reports whether a timer is stuck: a delivery has failed, or it has been due for over a minute.
 CREATE OR REPLACE FUNCTION queen.log_timer_stuck_v1(p_attempts INT, p_deliver_at TIMESTAMPTZ)

@@ -4,7 +4,6 @@
 -- Only the database clock is used. The p_now of log_schedules_lock_due_v1 exists for tests.
 --
 -- Locks: rows of queen.log_schedules, with SKIP LOCKED and in any order. Staging takes no lock.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Reports whether an operator has switched firing off (timersFire).
 CREATE OR REPLACE FUNCTION queen.log_schedules_off_v1()

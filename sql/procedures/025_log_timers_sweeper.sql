@@ -1,7 +1,6 @@
 -- Polling for due timers and claiming them. 025_log_timers_sweeper_fire.sql delivers the claimed ones.
 --
 -- Locks: a claim takes rows of queen.log_timers with SKIP LOCKED, so it cannot deadlock on them.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Reports whether this session has no key to encrypt with although a queue has or would get encryptionEnabled.
 -- If not, it may fire every timer that is in the clear, without a call of log_timer_fireable_v1.

@@ -14,7 +14,6 @@
 -- log_timer_lock_place_v1); then, for firing and dead-lettering, the locks of a push (003_log_push.sql).
 -- No timer row is locked after a row of the log. Firing uses SKIP LOCKED on timer rows, so it
 -- cannot deadlock on them.
--- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
 
 -- Returns the keys that claimed timers have now. A timer has moved if a new one took its key during the claim.
 CREATE OR REPLACE FUNCTION queen.log_timers_current_keys_v1(p_tenants UUID[], p_queues TEXT[], p_keys TEXT[], p_tokens UUID[])
@@ -307,8 +306,6 @@ $$;
 -- __timer__ and offset -1. The partition is created if needed, and locked so that cleanup cannot
 -- delete it before the dead letter is visible. Timers that were rescheduled or are claimed are
 -- skipped. An entry of p_key_ids that is not empty marks the payload as an envelope under that key.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_timers_dlq_v1(UUID[], TEXT[], TEXT[], JSONB[], TEXT[], INT, TIMESTAMPTZ);
 CREATE OR REPLACE FUNCTION queen.log_timers_dlq_v1(
     p_tenants      UUID[],
     p_queues       TEXT[],
@@ -381,4 +378,3 @@ EXCEPTION WHEN SQLSTATE 'QC001' THEN -- a tenant was suspended during this call,
     RETURN queen.log_timers_dlq_v1(p_tenants, p_queues, p_keys, p_payloads, p_errors, p_min_attempts, p_now, p_key_ids);
 END
 $$;
-COMMIT;

@@ -1,7 +1,6 @@
 -- Timers whose delivery an outage of the database has interrupted.
 --
 -- Locks: rows of queen.log_timers, with SKIP LOCKED.
--- Re-applying is safe: CREATE OR REPLACE.
 
 -- Ends the leases and backoffs that end within p_within_ms, or have ended, and returns their number.
 -- Their partitions can then go on at once. Timers that have used an attempt keep their backoff.

@@ -1,13 +1,7 @@
 -- The triggers that hand rows to the sweepers: those of a resumed tenant, and those that are written before the start
 -- of a scan (001_tenant_suspension_scans.sql).
 --
--- Locks: rows of queen.log_timers, with SKIP LOCKED. An upgrade blocks the writers of timers while it builds the index.
--- Re-applying is safe: only missing objects are added, and functions use CREATE OR REPLACE.
-
--- The timers that are claimed, parked, or were released without a failure. The CASE keeps the planner from choosing this
--- index for a fire.
-CREATE INDEX IF NOT EXISTS idx_log_timers_claimed ON queen.log_timers (tenant_id)
-    WHERE CASE WHEN attempts = 0 THEN claimed_until IS NOT NULL ELSE claim_token IS NOT NULL END;
+-- Locks: rows of queen.log_timers, with SKIP LOCKED.
 
 -- Moves the starts back to a tenant's first rows. It reads at most 1,000 rows of a table, and goes back to the
 -- beginning if the tenant has that many.
@@ -86,41 +80,5 @@ BEGIN
         PERFORM queen.scan_rewind_tenant_v1(OLD.tenant_id);
     END IF;
     RETURN NULL;
-END
-$$;
-
-DO $$
-BEGIN
-    IF NOT EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgrelid = 'queen.suspended_tenants'::regclass AND tgname = 'trg_tenant_resumed') THEN
-        CREATE TRIGGER trg_tenant_resumed AFTER DELETE ON queen.suspended_tenants
-            FOR EACH ROW EXECUTE FUNCTION queen.tenant_resumed_v1();
-    END IF;
-END
-$$;
-
-DO $$
-BEGIN
-    IF NOT EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgrelid = 'queen.log_timers'::regclass AND tgname = 'trg_overdue_row') THEN
-        CREATE TRIGGER trg_overdue_row AFTER INSERT OR UPDATE ON queen.log_timers
-            FOR EACH ROW WHEN (NEW.visible_at < clock_timestamp() - INTERVAL '1 second') EXECUTE FUNCTION queen.overdue_row_written_v1();
-    END IF;
-END
-$$;
-
-DO $$
-BEGIN
-    IF NOT EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgrelid = 'queen.log_schedules'::regclass AND tgname = 'trg_overdue_row') THEN
-        CREATE TRIGGER trg_overdue_row AFTER INSERT OR UPDATE ON queen.log_schedules
-            FOR EACH ROW WHEN (NEW.visible_at < clock_timestamp() - INTERVAL '1 second') EXECUTE FUNCTION queen.overdue_row_written_v1();
-    END IF;
-END
-$$;
-
-DO $$
-BEGIN
-    IF NOT EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgrelid = 'queen.log_staged_delayed'::regclass AND tgname = 'trg_overdue_row') THEN
-        CREATE TRIGGER trg_overdue_row AFTER INSERT OR UPDATE ON queen.log_staged_delayed
-            FOR EACH ROW WHEN (NEW.deliver_at < clock_timestamp() - INTERVAL '1 second') EXECUTE FUNCTION queen.overdue_row_written_v1();
-    END IF;
 END
 $$;

@@ -9,7 +9,6 @@
 -- Locks: rows with SKIP LOCKED, which leaves a locked row to a later call. Only clock_repair_cursors_v1
 -- waits, for the locks of log_group_moved_v1. It takes those of several groups, so it gives up soon.
 -- clock_repair_sqs_v1 also takes those of sqs_recount_v1, last.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Repairs search watermarks and subscriptions. Once the clock has caught up with one of these, it looks
 -- true and still hides the messages that were pushed in between.

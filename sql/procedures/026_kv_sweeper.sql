@@ -5,7 +5,6 @@
 -- Locks: the expiry step locks rows of queen.kv with SKIP LOCKED in any order, and never waits. The
 -- usage step locks rows of queen.kv_usage by ascending tenant and nothing after them. Both commit
 -- asynchronously, because work lost in a crash is simply repeated.
--- Re-applying is safe: CREATE OR REPLACE with unchanged signatures.
 
 -- Deletes up to p_max_rows expired rows from the given shards, oldest first within each. A row that
 -- is rewritten concurrently is kept, because the lock returns its newest version and the expiry is

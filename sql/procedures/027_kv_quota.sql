@@ -1,7 +1,6 @@
 -- Reads the quotas and usage of tenants for the brokers.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE with an unchanged signature.
 
 -- Lists up to p_max_tenants tenants that have a quota or a usage row. Tenants with a quota come
 -- first, then those closest to a limit, then the largest. It reads the stored usage and counts

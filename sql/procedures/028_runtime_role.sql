@@ -1,7 +1,6 @@
 -- The privileges of a runtime role: a role that runs the services but owns no objects.
 --
 -- Locks: only those of a SELECT, plus the catalogue rows that a missing grant changes.
--- Re-applying is safe: CREATE OR REPLACE with unchanged signatures.
 
 -- Lists every table with the privileges that the services need on it besides SELECT. SELECT ... FOR
 -- UPDATE needs UPDATE. The cascades of foreign keys need nothing, because they run as the owner. Only operators

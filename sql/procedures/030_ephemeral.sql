@@ -3,7 +3,6 @@
 --
 -- Locks: one row of queen.ephemeral_queues in a call, and no other row in the same transaction. The shared
 -- advisory locks (737006, hash of a broker's name) never wait, and only show in pg_locks which brokers run.
--- Re-applying is safe: every function keeps its signature, and only missing privileges are granted.
 
 -- Renders one declaration.
 CREATE OR REPLACE FUNCTION queen.eph_config_json_v1(p_queue TEXT, p_options JSONB, p_updated_at TIMESTAMPTZ)
@@ -101,23 +100,5 @@ BEGIN
           AND l.database = (SELECT d.oid FROM pg_catalog.pg_database AS d WHERE d.datname = current_database())
           AND l.objid <> ALL (ARRAY(SELECT hashtext(k.name)::OID FROM unnest(p_known) AS k (name)))
           AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_activity AS a WHERE a.pid = l.pid AND a.state_change < now() - INTERVAL '6 seconds'));
-END
-$$;
-
--- A role that may write segments runs brokers, which need both tables. This grant keeps the runtime
--- roles of an upgraded database working if the upgrade does not name them.
-DO $$
-DECLARE
-    v_role TEXT;
-BEGIN
-    FOR v_role IN
-        SELECT r.rolname
-        FROM pg_catalog.pg_class AS c CROSS JOIN aclexplode(c.relacl) AS x JOIN pg_catalog.pg_roles AS r ON r.oid = x.grantee
-        WHERE c.oid = 'queen.log_segments'::regclass AND x.privilege_type = 'INSERT'
-          AND NOT (has_table_privilege(r.oid, 'queen.ephemeral_queues', 'INSERT') AND has_table_privilege(r.oid, 'queen.ephemeral_quota', 'SELECT'))
-    LOOP
-        EXECUTE format('GRANT SELECT, INSERT, UPDATE, DELETE ON queen.ephemeral_queues TO %I', v_role);
-        EXECUTE format('GRANT SELECT ON queen.ephemeral_quota TO %I', v_role);
-    END LOOP;
 END
 $$;

@@ -4,7 +4,6 @@
 -- Locks: spool_drain_v1 locks the row of its file and then takes the locks of log_push_multi_v1.
 -- spool_check_fences_v1 takes shared advisory locks in ascending order, before those of a push, and
 -- spool_revoke_fence_v1 takes one of them exclusively while it holds no other.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Raises an error if one of the fences, which must ascend, was revoked. Otherwise they cannot be revoked
 -- until the transaction ends.

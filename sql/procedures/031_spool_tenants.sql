@@ -1,7 +1,6 @@
 -- What spools need to know about suspended and erased tenants, and what a split needs to know about spools.
 --
 -- Locks: spool_report_v1 locks the reports of its own spool, and spool_note_erasures_v1 rows of spool_erasures by tenant.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the installation id, which may be NULL, and whether the database is one of the two sides of a split.
 CREATE OR REPLACE FUNCTION queen.spool_cell_v1(OUT r_installation TEXT, OUT r_split BOOLEAN)

@@ -3,7 +3,6 @@
 --
 -- Locks: the checks take only those of a SELECT, and leave a table that is locked against reading for the next start.
 -- copy_reopen_sqs_v1 takes those of a seek (002_sqs_schema_log.sql).
--- Re-applying is safe: CREATE OR REPLACE with unchanged signatures.
 
 -- Lists the sequences that would repeat a stored value. A sample of the rows shows that without a full scan.
 CREATE OR REPLACE FUNCTION queen.copy_sequences_v1()

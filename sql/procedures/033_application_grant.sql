@@ -1,14 +1,6 @@
 -- queen.grant_application. It follows 032_copies.sql, whose released form refers to a signature that is dropped here.
 --
 -- Locks: those that 003_application_grants.sql describes.
--- Re-applying is safe: CREATE OR REPLACE keeps the privileges of the function.
-
--- The function is created and closed to PUBLIC in one transaction.
-BEGIN;
-
--- Every call of these forms is valid for the one below, and would be ambiguous with both.
-DROP FUNCTION IF EXISTS queen.grant_application(TEXT, UUID);
-DROP FUNCTION IF EXISTS queen.grant_application(TEXT, UUID, TEXT[]);
 
 -- Lets a role, and the roles that inherit from it, call queen.send and queen.ack for one tenant. queues limits that to
 -- the given names, and prefixes that end in *. allow_plaintext lets it send to queues that encrypt, although the payload
@@ -45,7 +37,3 @@ BEGIN
     PERFORM queen.application_allow_v1(v_role);
 END
 $$;
-
-SELECT queen.application_close_v1();
-
-COMMIT;

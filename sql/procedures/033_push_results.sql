@@ -5,7 +5,6 @@
 -- last_write_at lag, for which all its readers must have been replaced (invariant last-write).
 --
 -- Locks: those listed in 003_log_push.sql.
--- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
 
 -- Reports whether there are ids, and none is NULL or repeated.
 CREATE OR REPLACE FUNCTION queen.log_distinct_ids_v1(p_ids UUID[])
@@ -20,13 +19,9 @@ BEGIN
 END
 $$;
 
--- These functions call each other by their new signatures, so they are replaced in one transaction.
-BEGIN;
-
 -- Stores one segment in each of the given partitions, which must be distinct, and returns a result for
 -- each: 'queued', 'duplicate' or 'busy'. A non-NULL entry of p_windows overrides the queue's dedup window.
 -- p_verified counts only for the partition id in p_mark_pids and the window in p_mark_windows.
-DROP FUNCTION IF EXISTS queen.log_push_lanes_v1(UUID[], INT[], BYTEA[], BIGINT[], BYTEA[], INT[], UUID[], INT[]);
 CREATE OR REPLACE FUNCTION queen.log_push_lanes_v1(
     p_pids          UUID[],
     p_msg_counts    INT[],
@@ -72,7 +67,6 @@ $$;
 -- A partition may occur more than once. Its segments then get offsets in input order, and later
 -- ones are probed against earlier ones unless p_verified is -2. Such a bundle always waits for its
 -- locks.
-DROP FUNCTION IF EXISTS queen.log_push_multi_v1(TEXT[], TEXT[], INT[], BYTEA[], BIGINT[], BYTEA[], UUID[], UUID[], INT[]);
 CREATE OR REPLACE FUNCTION queen.log_push_multi_v1(
     p_queues        TEXT[],
     p_partitions    TEXT[],
@@ -158,5 +152,3 @@ BEGIN
     RETURN to_jsonb(v_out);
 END
 $$;
-
-COMMIT;

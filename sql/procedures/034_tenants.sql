@@ -2,7 +2,6 @@
 -- tenants_suspend_v1 stops new writes, and tenants_await_writers_v1 waits for those that had begun.
 --
 -- Locks: the row 'suspensions' of system_state, then rows of suspended_tenants by tenant. No writer waits for them.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Tells brokers and applications that a tenant is suspended or resumed, or that its erasure begins. Call it before the change.
 CREATE OR REPLACE FUNCTION queen.suspensions_changed_v1()

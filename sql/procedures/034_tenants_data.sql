@@ -1,14 +1,6 @@
 -- Where the data of a tenant is: one rule for every table, from which tenants are listed and erased.
 --
--- Locks: only those of a SELECT. An upgrade blocks new traces, retention, grants and statistics while it indexes their tables.
--- Re-applying is safe: the indexes are only created, and the functions keep their signatures.
-
--- Traces and history outlive their partition, and older generations did not record their queue.
-CREATE INDEX IF NOT EXISTS idx_message_traces_tenant ON queen.message_traces (tenant_id);
-CREATE INDEX IF NOT EXISTS idx_retention_history_tenant ON queen.retention_history (tenant_id);
-
-CREATE INDEX IF NOT EXISTS idx_application_roles_tenant ON queen.application_roles (tenant_id);
-CREATE INDEX IF NOT EXISTS idx_stats_tenant ON queen.stats (tenant_id) WHERE stat_type IN ('namespace', 'task');
+-- Locks: only those of a SELECT.
 
 -- Lists every table with the rule that erases a tenant from it. An erasure applies the rules that have an r_order.
 --

@@ -3,7 +3,6 @@
 --
 -- Locks of a step: the tenant's row of suspended_tenants. Then either one queue and the locks of delete_queue_step_v1,
 -- or the rows that it deletes, for statistics after the system row of queen.stats. No request of another tenant needs these.
--- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
 
 -- Begins an erasure. It returns 'begun', or else the tenant's state, or the cause 'split'.
 CREATE OR REPLACE FUNCTION queen.tenant_erase_v1(p_tenant UUID)
@@ -165,9 +164,6 @@ AS $$
         (SELECT s.tenant_id FROM queen.suspended_tenants AS s WHERE s.state = 'erasing' ORDER BY random() LIMIT 1), p_rows)
 $$;
 
--- The function is created and closed to PUBLIC in one transaction.
-BEGIN;
-
 -- Removes the grants of an erased tenant, with the owner's rights. As a trigger, it gives a runtime role no other
 -- way to change them. An application's role keeps a row that application_tenant_v2 rejects, because without one
 -- it could act for the default tenant or for that of a role from which it inherits.
@@ -182,22 +178,5 @@ BEGIN
     DELETE FROM queen_streams.quota AS x WHERE x.tenant_id = NEW.tenant_id;
     UPDATE queen.application_roles AS x SET tenant_id = queen.deleted_tenant_v1() WHERE x.tenant_id = NEW.tenant_id;
     RETURN NULL;
-END
-$$;
-
-SELECT queen.application_close_v1();
-
-COMMIT;
-
-DO $$
-BEGIN
-    IF NOT EXISTS (
-        SELECT 1 FROM pg_catalog.pg_trigger
-        WHERE tgrelid = 'queen.suspended_tenants'::regclass AND tgname = 'trg_tenant_erased_grants'
-    ) THEN
-        CREATE TRIGGER trg_tenant_erased_grants
-            AFTER UPDATE OF state ON queen.suspended_tenants
-            FOR EACH ROW WHEN (OLD.state = 'erasing' AND NEW.state = 'erased') EXECUTE FUNCTION queen.application_erase_grants_v1();
-    END IF;
 END
 $$;

@@ -1,7 +1,6 @@
 -- What the broker's findings need to know about suspensions.
 --
 -- Locks: none.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns why p_tenant is suspended, if it is, and the suspensions that an operator still has to finish: those of
 -- a split, and the others that have not waited for their writers.

@@ -1,7 +1,6 @@
 -- The operator's list of tenants. Its cost depends on the size of a page, not on the number or the size of the tenants.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Estimates the bytes of a tenant's messages from at most p_limit queues, partitions and segments. If those are not
 -- all, their average message stands for each of the p_pending messages.

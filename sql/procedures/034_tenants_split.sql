@@ -17,7 +17,6 @@
 -- Each change applies only in the phase before it, so that concurrent and repeated commands agree.
 --
 -- Locks: the row 'split' of system_state, then those of 034_tenants.sql.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Locks the latest split and returns it. The commit will be durable, because the other database acts on it.
 CREATE OR REPLACE FUNCTION queen.split_lock_v1()

@@ -1,7 +1,6 @@
 -- Completing the suspensions whose caller has crashed or stopped waiting.
 --
 -- Locks: those of tenants_await_writers_v1.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Waits up to p_wait_ms for the writers of all tenants in the state 'suspending'. It leaves out a tenant with an open
 -- transaction of an application, which would delay the others.

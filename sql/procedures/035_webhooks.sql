@@ -5,7 +5,6 @@
 --   2. The insert of the queue.
 --   3. Those of log_group_hold_v1 and log_subscribe_v1.
 --   4. The webhook's row.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Formats webhooks for a response, by queue and group. The path and query of a URL can contain a credential, so
 -- they are shown only with p_with_query, as are the responses of the endpoint. Halted partitions are counted in one

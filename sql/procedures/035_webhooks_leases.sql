@@ -1,7 +1,6 @@
 -- Which broker runs which webhook (invariant one-broker-per-webhook). Each broker calls webhooks_sync_v1 once a second.
 --
 -- Locks: the caller's own lease, and then other leases and webhook rows with SKIP LOCKED.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists the webhooks that brokers should run. The body is a single SELECT so that the planner inlines it.
 CREATE OR REPLACE FUNCTION queen.webhooks_to_run_v1()

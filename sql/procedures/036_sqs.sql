@@ -1,7 +1,6 @@
 -- SQS queues: creating, changing, reading and listing them. Brokers validate the attributes.
 --
 -- Locks: the queue row, then those of sqs_switch_v1 or of a seek, then the row of sqs_queues.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists the SQS queues that clients can see. The body is a single SELECT, so that the planner inlines it.
 CREATE OR REPLACE FUNCTION queen.sqs_queues_of_v1(p_tenant UUID)

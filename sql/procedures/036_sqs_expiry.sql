@@ -1,7 +1,6 @@
 -- Ending the messages of SQS queues that have a retention period of their own (002_sqs_schema_retention.sql).
 --
 -- Locks: cursors of __sqs__ with SKIP LOCKED, then open messages.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists the queues that store messages beyond that period.
 CREATE OR REPLACE FUNCTION queen.sqs_expiring_v1()

@@ -6,7 +6,6 @@
 -- the one with the fewest messages in flight comes first.
 --
 -- Locks: the queue's row of sqs_fairness with SKIP LOCKED, after those of a receive.
--- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists the rows from which a receive can take, with whether their groups are noisy. The planner inlines it.
 CREATE OR REPLACE FUNCTION queen.sqs_visible_v1(p_queue_id UUID, p_from TIMESTAMPTZ, p_until TIMESTAMPTZ, p_paused UUID[], p_noisy UUID[])

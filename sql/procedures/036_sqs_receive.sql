@@ -2,7 +2,6 @@
 --
 -- Locks: in a standard queue, open messages with SKIP LOCKED. In a FIFO queue, first the cursors of repeated attempts, by
 -- partition id, and then other cursors with SKIP LOCKED.
--- Re-applying is safe: CREATE OR REPLACE only.
 --
 -- Deleted rows stay in the index until the next vacuum, where every scan would pass over them. A broker therefore
 -- passes p_from, before which it has seen no row, and scans from the start only now and then.

@@ -3,7 +3,6 @@
 --
 -- Locks of a move: the target's queue row, log_hold_queues_v1 and the target's partitions, the source's cursors and open messages, the remaining locks of
 -- a push, and the task. The other functions lock only tasks and the row of sqs_queues.
--- Re-applying is safe: CREATE OR REPLACE, and a recount that changes only wrong counts.
 
 -- Deletes messages from one queue and stores their copies in another. The arrays are as in 036_sqs_send.sql and 036_sqs_delete.sql.
 -- If a message has changed since it was hidden, nothing is moved, and r_changed lists the positions of those messages.
@@ -138,6 +137,3 @@ BEGIN
     WHERE k.id = p_id AND k.step_id = p_step;
 END
 $$;
-
--- Counts the messages of earlier generations. By now, every call that changes open messages records that.
-SELECT queen.sqs_recount_v1(s.queue_id) FROM queen.sqs_queues AS s;

@@ -2,14 +2,6 @@
 -- They serve a rolling upgrade and a rollback, and the next release drops them.
 --
 -- Locks: those of the functions that they call.
--- Re-applying is safe: the functions keep their signatures.
-
--- These forms of generations 5 to 7 would make calls of the wrappers below ambiguous.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_ack_by_hash_v2(UUID, TEXT, TEXT, BYTEA[], TEXT[], BIGINT[], INT8RANGE, BYTEA);
-DROP FUNCTION IF EXISTS queen.log_dlq_head_v2(UUID, TEXT, TEXT, BIGINT, UUID, TEXT, JSONB, TEXT, TEXT);
-DROP FUNCTION IF EXISTS queen.log_dlq_head_v2(UUID, TEXT, TEXT, BIGINT, UUID, TEXT, JSONB, TEXT, TEXT, TEXT);
-COMMIT;
 
 -- The forms without encrypted errors.
 CREATE OR REPLACE FUNCTION queen.log_ack_by_hash_v2(
@@ -39,12 +31,6 @@ AS $$
     SELECT queen.log_dlq_shared_v2(p_pids, p_groups, p_workers, p_offs, p_message_ids, p_txns, p_payloads, p_errors, p_key_ids, p_causes, p_headers, NULL, NULL)
 $$;
 
--- Its last caller was the former body of log_ack_by_hash_v2.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_ack_decide_v2(UUID, TEXT, TEXT, BYTEA[], TEXT[], BIGINT[], INT8RANGE, BYTEA, BIGINT, BIGINT, BIGINT[], INTEGER[], TEXT[]);
-DROP FUNCTION IF EXISTS queen.log_ack_decide_v2(UUID, TEXT, TEXT, BYTEA[], TEXT[], BIGINT[], INT8RANGE, BYTEA, BIGINT, BIGINT, BIGINT[]);
-COMMIT;
-
 -- The forms that report no duplicates.
 CREATE OR REPLACE FUNCTION queen.log_push_delayed_v1(
     p_tenant UUID, p_producer_sub TEXT, p_message_ids UUID[], p_queues TEXT[], p_partitions TEXT[], p_txns TEXT[],
@@ -69,12 +55,6 @@ AS $$
            s.r_payload, s.r_headers, s.r_producer_sub, s.r_key_id, s.r_created, s.r_size
     FROM queen.log_staged_read_v2(p_shards, p_max_rows, p_max_bytes, p_skip_tenants, p_skip_queues, p_skip_partitions) AS s
 $$;
-
--- Their last caller was the former body of log_staged_read_v1.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_staged_oldest_v1(SMALLINT[], INT, UUID[], TEXT[], TEXT[]);
-DROP FUNCTION IF EXISTS queen.log_staged_rows_v1(SMALLINT, UUID[], TEXT[], TEXT[]);
-COMMIT;
 
 -- The forms without partition ids.
 CREATE OR REPLACE FUNCTION queen.log_fetch_probe_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_offsets BIGINT[])

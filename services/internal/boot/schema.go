@@ -30,7 +30,7 @@ func (d *Database) InstallSchema(ctx context.Context, roles ...string) error {
 		return d.grant(ctx, roles)
 	}
 	return d.retryFor(ctx, d.wait, componentSchema, apply, func(err error) bool {
-		return !incompatible(err) && !errors.Is(err, schema.ErrUnknownFiles) && !errors.Is(err, schema.ErrNoRole) &&
+		return !incompatible(err) && !errors.Is(err, schema.ErrNoRole) &&
 			!errors.Is(err, schema.ErrDamaged) && store.Classify(err) == store.Transient
 	})
 }

@@ -5,15 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/queenmq/queen/services/internal/pgdb"
-
 	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/pgdb"
 )
 
 const (
@@ -33,7 +30,7 @@ type Options struct {
 	LockBudget time.Duration
 	// TurnBudget is how long Apply may wait for another applier. Zero means two minutes.
 	TurnBudget time.Duration
-	// Force applies every file again, even if it is recorded as applied.
+	// Force applies the files even if the database is up to date.
 	Force bool
 	// Logger receives progress messages. Nil discards them.
 	Logger *slog.Logger
@@ -54,7 +51,7 @@ func (o Options) withDefaults() Options {
 
 // Result describes what Apply did.
 type Result struct {
-	Applied []string // files that were executed, in order
+	Applied []string // all files in their order, or none
 	Newer   bool     // the database is of a newer generation; nothing was applied
 	// Found is the generation that the database had before, or 0 if it had no schema.
 	Found int
@@ -65,23 +62,21 @@ type Result struct {
 // Apply brings the database to this build's schema. It is safe to call from
 // any number of processes at once and on a database under traffic. It needs a
 // connection that stays on one server session: direct, or a pooler in session
-// mode. The errors are ErrServerTooOld, ErrEncoding, ErrTooNew, ErrUnknownFiles,
+// mode. The errors are ErrServerTooOld, ErrEncoding, ErrTooNew,
 // ErrDamaged, ErrPrivilege, a *BlockedError, or the failing file and cause.
 func Apply(ctx context.Context, db *pgdb.DB, opts Options) (Result, error) {
 	files, err := embedded()
 	if err != nil {
 		return Result{}, err
 	}
-	return applyFiles(ctx, db, files, opts.withDefaults())
+	expected, err := expectedObjects()
+	if err != nil {
+		return Result{}, err
+	}
+	return applyFiles(ctx, db, files, expected, opts.withDefaults())
 }
 
-func applyFiles(ctx context.Context, db *pgdb.DB, files []file, opts Options) (Result, error) {
-	for i, f := range files {
-		var err error
-		if files[i].objects, err = inventory(f.text); err != nil {
-			return Result{}, fmt.Errorf("read %s: %w", f.name, err)
-		}
-	}
+func applyFiles(ctx context.Context, db *pgdb.DB, files fileSet, expected []object, opts Options) (Result, error) {
 	conn, err := db.Session(ctx)
 	if err != nil {
 		return Result{}, err
@@ -94,7 +89,7 @@ func applyFiles(ctx context.Context, db *pgdb.DB, files []file, opts Options) (R
 	if err := checkEncoding(ctx, conn); err != nil {
 		return Result{}, err
 	}
-	a := &applier{conn: conn, db: db, opts: opts, files: files}
+	a := &applier{conn: conn, db: db, opts: opts, files: files, expected: expected}
 	result, err := a.run(ctx)
 	if err == nil {
 		err = a.repairCopy(ctx)
@@ -103,40 +98,37 @@ func applyFiles(ctx context.Context, db *pgdb.DB, files []file, opts Options) (R
 }
 
 type applier struct {
-	conn   *pgx.Conn
-	db     *pgdb.DB
-	opts   Options
-	files  []file
-	pid    int32         // the backend's pid; a pooler reports a different one in the protocol
-	waited time.Duration // total time spent waiting for locks
+	conn     *pgx.Conn
+	db       *pgdb.DB
+	opts     Options
+	files    fileSet
+	expected []object
+	pid      int32         // the backend's pid; a pooler reports a different one in the protocol
+	waited   time.Duration // total time spent waiting for locks
 
 	lockTimeout time.Duration // the session's setting
 }
 
-// plan describes the work that an Apply has to do.
+// plan describes what a database needs.
 type plan struct {
-	todo  []file // the files to execute
-	lift  bool   // the recorded generation must be raised
-	newer bool   // the database is newer, so nothing is applied
-	found int    // the generation of the database
-	other bool   // another build of this generation has applied its files
-
-	damaged []string // damaged objects of files that are recorded as applied
+	apply   bool
+	newer   bool     // the database is newer, so nothing is applied
+	found   int      // the generation of the database
+	other   bool     // another build of this generation has applied its files
+	damaged []damage // known only if these files were applied, because an upgrade also changes objects
 }
-
-func (p plan) done() bool { return p.newer || len(p.todo) == 0 && !p.lift }
 
 func (a *applier) run(ctx context.Context) (Result, error) {
 	// Plan without the lock first, so that a start with an unchanged schema only reads.
 	p, err := a.plan(ctx)
-	if err != nil || p.done() {
+	if err != nil || !p.apply {
 		return Result{Newer: p.newer, Found: p.found}, err
 	}
 	if err := a.lock(ctx); err != nil {
 		return Result{}, err
 	}
 	// Another applier may have run in the meantime.
-	if p, err = a.plan(ctx); err != nil || p.done() {
+	if p, err = a.plan(ctx); err != nil || !p.apply {
 		return Result{Newer: p.newer, Found: p.found}, err
 	}
 	if err := a.prepare(ctx); err != nil {
@@ -148,39 +140,81 @@ func (a *applier) run(ctx context.Context) (Result, error) {
 	}
 	result, err := a.carryOut(ctx, p)
 	if err != nil && len(p.damaged) > 0 && !errors.Is(err, ErrDamaged) {
-		err = fmt.Errorf("repair %s: %w", strings.Join(p.damaged, ", "), err)
+		err = fmt.Errorf("repair %v: %w", p.damaged, err)
 	}
 	return result, err
 }
 
-// carryOut applies the files of a plan and then verifies that the schema is complete.
-func (a *applier) carryOut(ctx context.Context, p plan) (Result, error) {
-	result := Result{Found: p.found}
-	repaired := slices.Clone(p.damaged)
-	if len(p.damaged) > 0 {
-		if err := a.forget(ctx, p.todo); err != nil {
-			return result, err
-		}
+// carryOut applies the files, verifies that the schema is complete, and records them.
+func (a *applier) carryOut(ctx context.Context, p plan) (result Result, err error) {
+	result.Found = p.found
+	if err = a.applyAll(ctx); err == nil {
+		result.Repaired, err = a.mend(ctx, p.damaged)
 	}
-	for i, f := range p.todo {
-		if err := a.apply(ctx, f, i == len(p.todo)-1); err != nil {
-			_ = a.discardPlans(ctx) // the services go on with the files that were applied
-			return result, fmt.Errorf("apply %s: %w", f.name, err)
-		}
-		mended, err := a.mend(ctx, f)
-		if err != nil {
-			return result, err
-		}
-		repaired = append(repaired, mended...)
-		a.opts.Logger.InfoContext(ctx, "schema file applied", slog.String(logging.KeyFile, f.name))
-		result.Applied = append(result.Applied, f.name)
+	// The services go on after a failure too. This comes before the record, so that the next run repeats it after a crash.
+	if discardErr := a.discardPlans(ctx); err == nil {
+		err = discardErr
 	}
-	if err := a.verify(ctx); err != nil {
+	if err != nil {
 		return result, err
 	}
-	slices.Sort(repaired)
-	result.Repaired = slices.Compact(repaired)
-	return result, a.lift(ctx)
+	var sums []string
+	for _, f := range a.files.all() {
+		result.Applied, sums = append(result.Applied, f.name), append(sums, checksum(f.text))
+	}
+	return result, a.record(ctx, result.Applied, sums)
+}
+
+func (a *applier) applyAll(ctx context.Context) error {
+	if err := a.applyStatements(ctx, a.files.schemas); err != nil {
+		return err
+	}
+	// From now on an older build applies nothing, and this one starts again if it is interrupted.
+	if err := a.record(ctx, []string{a.files.schemas[0].name}, []string{unfinished}); err != nil {
+		return err
+	}
+	if err := a.applyStatements(ctx, a.files.tables); err != nil {
+		return err
+	}
+	if err := a.applyProcedures(ctx); err != nil {
+		return err
+	}
+	return a.applyStatements(ctx, a.files.triggers)
+}
+
+// applyStatements commits each statement by itself, so that no table stays locked while another is awaited.
+func (a *applier) applyStatements(ctx context.Context, files []file) error {
+	for _, f := range files {
+		for _, statement := range split(f.text) {
+			skip, err := a.alreadyThere(ctx, statement)
+			if err == nil && !skip {
+				err = a.execute(ctx, statement)
+			}
+			if err != nil {
+				return fmt.Errorf("apply %s: %w", f.name, err)
+			}
+		}
+		a.opts.Logger.InfoContext(ctx, "schema file applied", slog.String(logging.KeyFile, f.name))
+	}
+	return nil
+}
+
+// applyProcedures replaces all functions at once, so that a call finds those of one release, whatever the order of the files.
+func (a *applier) applyProcedures(ctx context.Context) error {
+	err := a.retry(ctx, "the transaction that replaces the procedures", func() error {
+		return pgx.BeginFunc(ctx, a.conn, func(tx pgx.Tx) error {
+			for _, f := range a.files.procedures {
+				if _, err := tx.Exec(ctx, f.text); err != nil {
+					return fmt.Errorf("apply %s: %w", f.name, err)
+				}
+			}
+			return nil
+		})
+	})
+	if err == nil {
+		a.opts.Logger.InfoContext(ctx, "procedures replaced", slog.Int(logging.KeyApplied, len(a.files.procedures)))
+	}
+	return err
 }
 
 // discardPlans makes every session plan its statements again. PL/pgSQL misses the replacement of a function
@@ -205,20 +239,16 @@ func (a *applier) plan(ctx context.Context) (plan, error) {
 	if newer, err := rec.newer(); newer {
 		return plan{newer: true, found: rec.generation}, err
 	}
-	if err := rec.checkKnown(a.files); err != nil {
-		return plan{}, err
+	files := a.files.all()
+	changed, complete := rec.changed(files), rec.complete(files)
+	p := plan{found: rec.generation, other: complete && changed && rec.files[files[0].name].sha != unfinished}
+	if !changed {
+		if p.damaged, err = a.findDamage(ctx); err != nil {
+			return plan{}, err
+		}
 	}
-	if a.opts.Force {
-		return plan{todo: a.files, lift: true, found: rec.generation}, nil
-	}
-	held, err := readCatalogue(ctx, a.conn)
-	if err != nil {
-		return plan{}, err
-	}
-	outdated, complete := rec.outdated(a.files), rec.complete(a.files)
-	todo, damaged := held.repairs(a.files, outdated)
-	other := complete && slices.ContainsFunc(outdated, func(f file) bool { return rec.files[f.name].sha != "" })
-	return plan{todo: todo, lift: !complete, found: rec.generation, other: other, damaged: damaged}, nil
+	p.apply = a.opts.Force || changed || !complete || len(p.damaged) > 0
+	return p, nil
 }
 
 // lock waits for other appliers. It polls, because the blocking form would be one long statement under
@@ -268,52 +298,6 @@ func (a *applier) prepare(ctx context.Context) error {
 	}
 	if err := a.conn.QueryRow(ctx, `SELECT pg_backend_pid()`).Scan(&a.pid); err != nil {
 		return fmt.Errorf("read the session's process: %w", err)
-	}
-	return nil
-}
-
-// apply executes one file piece by piece and records it. Plans are discarded only after the last file,
-// because a session that plans again while functions are being dropped is more likely to fail.
-func (a *applier) apply(ctx context.Context, f file, last bool) error {
-	pieces, err := split(f.text)
-	if err != nil {
-		return err
-	}
-	for _, piece := range pieces {
-		skip, err := a.alreadyThere(ctx, piece)
-		if err != nil {
-			return err
-		}
-		if skip {
-			continue
-		}
-		if err := a.execute(ctx, piece); err != nil {
-			return err
-		}
-	}
-	// This comes before the record, so that the next run repeats it after a crash.
-	if last {
-		if err := a.discardPlans(ctx); err != nil {
-			return err
-		}
-	}
-	err = a.execute(ctx, `INSERT INTO queen.schema_files (name, sha256, generation, min_compatible)
-		VALUES ($1, $2, $3, $4) ON CONFLICT (name) DO UPDATE
-		SET sha256 = excluded.sha256, generation = excluded.generation,
-		    min_compatible = excluded.min_compatible, applied_at = now()`, f.name, f.sha, Generation, MinCompatible)
-	if err != nil {
-		return fmt.Errorf("record the file: %w", err)
-	}
-	return nil
-}
-
-// lift raises the recorded generation of the unchanged files. Check accepts the database only once
-// all files have this generation.
-func (a *applier) lift(ctx context.Context) error {
-	err := a.execute(ctx, `UPDATE queen.schema_files SET generation = $1, min_compatible = $2
-		WHERE name = ANY($3) AND generation < $1`, Generation, MinCompatible, fileNames(a.files))
-	if err != nil {
-		return fmt.Errorf("record the generation: %w", err)
 	}
 	return nil
 }

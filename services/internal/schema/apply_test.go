@@ -87,7 +87,7 @@ func TestTwentyAppliersAtOnceSucceed(t *testing.T) {
 func TestEveryFunctionBodyCompiles(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
-	pieces, err := schema.Pieces()
+	texts, err := schema.Texts()
 	require.NoError(t, err)
 	conn, err := db.Session(t.Context())
 	require.NoError(t, err)
@@ -96,19 +96,21 @@ func TestEveryFunctionBodyCompiles(t *testing.T) {
 	// exist.
 	_, err = conn.Exec(t.Context(), "SET check_function_bodies = on")
 	require.NoError(t, err)
-	for _, p := range pieces {
-		_, err := conn.PgConn().Exec(t.Context(), p).ReadAll()
-		require.NoError(t, err, p)
+	for _, text := range texts {
+		_, err := conn.PgConn().Exec(t.Context(), text).ReadAll()
+		require.NoError(t, err, text)
 	}
 }
 
 func TestAChangedFileIsAppliedAgain(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
-	exec(t, db, `UPDATE queen.schema_files SET sha256 = 'other' WHERE name = '001_log_schema.sql'`)
+	exec(t, db, `UPDATE queen.schema_files SET sha256 = 'other' WHERE name = 'privileges.sql'`)
 	result, err := schema.Apply(t.Context(), db, schema.Options{})
 	require.NoError(t, err)
-	require.Equal(t, []string{"001_log_schema.sql"}, result.Applied)
+	require.Contains(t, result.Applied, "privileges.sql")
+	require.Empty(t, result.Repaired)
+	require.Empty(t, apply(t, db).Applied)
 }
 
 func TestAMissingPrivilegeIsNamed(t *testing.T) {

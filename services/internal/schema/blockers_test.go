@@ -32,10 +32,10 @@ func (h onLog) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// withTable returns a database that has only schema.sql and the table queen.t.
+// withTable returns a database that has only the record and the tables queen.t and queen.other.
 func withTable(t *testing.T, db *pgdb.DB) *pgdb.DB {
 	t.Helper()
-	require.NoError(t, <-upgrade(t, db, `CREATE TABLE IF NOT EXISTS queen.t (n INT PRIMARY KEY); CREATE SEQUENCE queen.s;`, nil))
+	require.NoError(t, <-upgrade(t, db, `CREATE TABLE IF NOT EXISTS queen.t (n INT PRIMARY KEY); CREATE TABLE queen.other (); CREATE SEQUENCE queen.s;`, nil))
 	return db
 }
 
@@ -46,7 +46,7 @@ func upgrade(t *testing.T, db *pgdb.DB, sql string, log func(string)) <-chan err
 	if log != nil {
 		opts.Logger = slog.New(onLog{slog.DiscardHandler, log})
 	}
-	files, result := corpus(t, map[string]string{"001_t.sql": sql}), make(chan error, 1)
+	files, result := corpus(t, map[string]string{"tables/t.sql": sql}), make(chan error, 1)
 	go func() {
 		_, err := schema.ApplyFS(t.Context(), db, files, opts)
 		result <- err
@@ -62,13 +62,13 @@ func TestALongHolderIsAwaitedOutsideTheQueue(t *testing.T) {
 		"an open write":         {`INSERT INTO queen.t VALUES (0)`, addIndex},
 		"a vacuum":              {`LOCK queen.t IN SHARE UPDATE EXCLUSIVE MODE`, addIndex},
 		"a user of a sequence":  {`SELECT nextval('queen.s')`, `ALTER SEQUENCE queen.s RESTART;`},
-		"a block of statements": {`SELECT FROM queen.t`, `BEGIN; LOCK queen.queues; ` + addColumn + ` COMMIT;`},
+		"a block of statements": {`SELECT FROM queen.t`, `DO $$ BEGIN LOCK queen.other; ` + addColumn + ` END $$;`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			db := withTable(t, open(t, pgtest.Empty(t)))
 			holder := session(t, db, c.holder)
-			session(t, db, `SELECT FROM queen.stats`) // outlasts the upgrade, and is not in its way
+			session(t, db, `SELECT FROM queen.schema_files`) // outlasts the upgrade, and is not in its way
 			waits := make(chan string, 100)
 			applied := upgrade(t, db, c.statement, func(text string) {
 				if strings.Contains(text, "waits for a lock") {
@@ -84,7 +84,7 @@ func TestALongHolderIsAwaitedOutsideTheQueue(t *testing.T) {
 
 			// The rest after an attempt is over long before this loop is.
 			for range 100 {
-				exec(t, db, `BEGIN; LOCK queen.t, queen.queues IN ROW EXCLUSIVE MODE NOWAIT; SET LOCAL lock_timeout = 1; SELECT nextval('queen.s'); COMMIT`)
+				exec(t, db, `BEGIN; LOCK queen.t, queen.other IN ROW EXCLUSIVE MODE NOWAIT; SET LOCAL lock_timeout = 1; SELECT nextval('queen.s'); COMMIT`)
 				time.Sleep(30 * time.Millisecond)
 			}
 			require.Empty(t, applied)
@@ -119,7 +119,7 @@ func TestAnUpgradeOutlastsConflictsWhoseBlockerIsNotSeen(t *testing.T) {
 	const conflicts = `DO $$ BEGIN IF nextval('queen.s') <= %d THEN PERFORM pg_sleep_for(%s); RAISE lock_not_available; END IF; END $$;`
 	for name, sql := range map[string]string{
 		// The rest after the fourth attempt takes at least 3.2 s.
-		"a rest beyond the idle timeout": `SET idle_session_timeout = '3s'; ` + fmt.Sprintf(conflicts, 4, `current_setting('lock_timeout')::interval`),
+		"a rest beyond the idle timeout": "SET idle_session_timeout = '3s';\n" + fmt.Sprintf(conflicts, 4, `current_setting('lock_timeout')::interval`),
 		// Rests that followed the lock timeout would take more than the budget.
 		"many short attempts": fmt.Sprintf(conflicts, 21, `'0'`),
 	} {

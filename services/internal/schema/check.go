@@ -36,7 +36,7 @@ func Check(ctx context.Context, db *pgdb.DB) error {
 		if rec.exists && len(rec.files) == 0 {
 			return checkByHand(ctx, conn)
 		}
-		if !rec.complete(files) {
+		if !rec.complete(files.all()) {
 			return fmt.Errorf("%w: generation %d is needed, the database has %d or is being upgraded",
 				ErrNotReady, Generation, rec.generation)
 		}

@@ -14,9 +14,6 @@ var (
 	// ErrTooNew means that a newer build, which is not compatible with this one, has upgraded the
 	// database.
 	ErrTooNew = errors.New("the database is newer than this build admits")
-	// ErrUnknownFiles means that another build of the same generation has applied files that this
-	// build does not have.
-	ErrUnknownFiles = errors.New("the database holds schema files that this build does not know")
 	// ErrServerTooOld means that the PostgreSQL version is too old.
 	ErrServerTooOld = errors.New("PostgreSQL 15 or newer is required")
 	// ErrEncoding means that Queen cannot be installed because the database is not UTF8.

@@ -17,47 +17,61 @@ import (
 const (
 	retryPause     = 200 * time.Millisecond
 	shortStatement = 80
-	idle           = 'I' // transaction status: none open
 )
 
-// createIndex captures the name of an index and the schema of its table.
-var createIndex = regexp.MustCompile(`(?i)^CREATE\s+(?:UNIQUE\s+)?INDEX\s+IF\s+NOT\s+EXISTS\s+(\w+)\s+ON\s+(?:ONLY\s+)?(\w+)\.\w+[\s(]`)
+// guarded lists the statements that lock their table before PostgreSQL finds that they have nothing to do. The lock
+// would wait for all current writers and block later ones. Each query reports whether the object exists.
+var guarded = []struct { //nolint:gochecknoglobals // a constant table
+	form   *regexp.Regexp
+	exists string // its parameters are the two groups of form
+}{
+	{
+		regexp.MustCompile(`^CREATE (?:UNIQUE )?INDEX IF NOT EXISTS (\w+)\s+ON (\w+)\.`),
+		`SELECT to_regclass($2::text || '.' || $1::text) IS NOT NULL`,
+	},
+	{
+		regexp.MustCompile(`^ALTER TABLE (?:IF EXISTS )?(\S+) ADD COLUMN IF NOT EXISTS (\w+)`),
+		`SELECT EXISTS (SELECT FROM pg_catalog.pg_attribute WHERE attrelid = to_regclass($1) AND attname = $2)`,
+	},
+	{
+		regexp.MustCompile(`^CREATE OR REPLACE TRIGGER (\w+) .*? ON (\S+)`),
+		`SELECT EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgname = $1 AND tgrelid = to_regclass($2))`,
+	},
+}
 
-// alreadyThere reports whether a piece creates an index or adds a column that exists. PostgreSQL
-// would find that out only after locking the table, which waits for all current writers and blocks
-// later ones.
-func (a *applier) alreadyThere(ctx context.Context, piece string) (bool, error) {
-	var query, parent, name string
-	if m := createIndex.FindStringSubmatch(piece); m != nil {
-		parent, name = m[2], m[1]
-		query = `SELECT EXISTS (SELECT 1 FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
-			WHERE c.relkind = 'i' AND n.nspname = lower($1) AND c.relname = lower($2))`
-	} else if m := columnForm.FindStringSubmatch(piece); m != nil {
-		parent, name = m[1], m[3]
-		query = `SELECT EXISTS (SELECT 1 FROM pg_catalog.pg_attribute WHERE attrelid = to_regclass($1) AND attname = lower($2))`
-	} else {
-		return false, nil
-	}
-	var exists bool
-	if err := a.conn.QueryRow(ctx, query, parent, name).Scan(&exists); err != nil {
-		return false, fmt.Errorf("check whether %s.%s exists: %w", parent, name, err)
+// alreadyThere reports whether a statement adds an index, a column or a trigger that exists.
+func (a *applier) alreadyThere(ctx context.Context, statement string) (exists bool, err error) {
+	for _, g := range guarded {
+		if m := g.form.FindStringSubmatch(statement); m != nil {
+			if err := a.conn.QueryRow(ctx, g.exists, m[1], m[2]).Scan(&exists); err != nil {
+				return false, fmt.Errorf("check whether %q is needed: %w", shorten(statement), err)
+			}
+		}
 	}
 	return exists, nil
 }
 
-// execute runs one piece. After a conflict with other sessions it tries again, until the total wait
+// execute runs one statement in a transaction of its own.
+func (a *applier) execute(ctx context.Context, statement string, args ...any) error {
+	return a.retry(ctx, shorten(statement), func() error {
+		_, err := a.conn.Exec(ctx, statement, args...)
+		return err
+	})
+}
+
+// retry runs a transaction. After a conflict with other sessions it tries again, until the total wait
 // exceeds the budget.
-func (a *applier) execute(ctx context.Context, piece string, args ...any) error {
+func (a *applier) retry(ctx context.Context, what string, transaction func() error) error {
 	for timeout := lockTimeoutMin; ; {
 		began := time.Now()
-		blockers, err := a.attempt(ctx, timeout, piece, args)
+		blockers, err := a.attempt(ctx, timeout, transaction)
 		if err == nil {
 			return nil
 		}
 		if !retriable(err) {
-			return fmt.Errorf("%s: %w", shorten(piece), err)
+			return fmt.Errorf("%s: %w", what, err)
 		}
-		c := conflict{statement: shorten(piece), began: began, timeout: timeout, blockers: blockers, cause: err}
+		c := conflict{statement: what, began: began, timeout: timeout, blockers: blockers, cause: err}
 		if err := a.outwait(ctx, c); err != nil {
 			return err
 		}
@@ -66,8 +80,8 @@ func (a *applier) execute(ctx context.Context, piece string, args ...any) error 
 	}
 }
 
-// attempt runs a piece once, and returns the locks that it has waited for.
-func (a *applier) attempt(ctx context.Context, timeout time.Duration, piece string, args []any) ([]blocker, error) {
+// attempt runs a transaction once, and returns the locks that it has waited for.
+func (a *applier) attempt(ctx context.Context, timeout time.Duration, transaction func() error) ([]blocker, error) {
 	if timeout != a.lockTimeout {
 		if _, err := a.conn.Exec(ctx, fmt.Sprintf("SET lock_timeout = %d", timeout.Milliseconds())); err != nil {
 			return nil, fmt.Errorf("set the lock timeout: %w", err)
@@ -75,23 +89,8 @@ func (a *applier) attempt(ctx context.Context, timeout time.Duration, piece stri
 		a.lockTimeout = timeout
 	}
 	stop := a.watchBlockers(ctx, timeout/blockerPolls)
-	_, err := a.conn.Exec(ctx, piece, args...)
-	blockers := stop()
-	if err != nil {
-		if rerr := a.rollback(ctx); rerr != nil {
-			return nil, errors.Join(rerr, err)
-		}
-	}
-	return blockers, err
-}
-
-// rollback ends the transaction that a failed BEGIN block leaves open.
-func (a *applier) rollback(ctx context.Context) error {
-	if a.conn.IsClosed() || a.conn.PgConn().TxStatus() == idle {
-		return nil
-	}
-	_, err := a.conn.PgConn().Exec(ctx, "ROLLBACK").ReadAll()
-	return err
+	err := transaction()
+	return stop(), err
 }
 
 // retriable reports whether DDL was rolled back by a conflict with concurrent work.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 
 	queensql "github.com/queenmq/queen/sql"
 )
@@ -19,54 +18,63 @@ const (
 	// has upgraded. It is the previous generation, which keeps running during a rolling
 	// upgrade.
 	MinCompatible = 8
-
-	mainFile      = "schema.sql"
-	procedureGlob = "procedures/*.sql"
 )
 
-// formerFiles names the files that earlier builds of this generation had and this one does not. Their rows stay in
-// the record, because those builds need them to stay ready. The list can be emptied when Generation is raised.
-var formerFiles []string
-
-// file is one embedded SQL file.
+// file is one SQL file.
 type file struct {
-	name string // "schema.sql" or the procedure's base name
+	name string // its path in sql/
 	text string
-	sha  string
-
-	objects []object // the objects that the file creates; set only by Apply
 }
 
-// load reads the embedded files in the order of application.
-func load(fsys fs.FS) ([]file, error) {
-	names, err := fs.Glob(fsys, procedureGlob)
-	if err != nil {
-		return nil, fmt.Errorf("list the procedure files: %w", err)
-	}
-	slices.Sort(names)
-	files := make([]file, 0, len(names)+1)
-	for _, name := range append([]string{mainFile}, names...) {
-		text, err := fs.ReadFile(fsys, name)
-		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", name, err)
+// fileSet has the files of a build, by the step that applies them. sql/script.sh has the same order.
+type fileSet struct {
+	schemas    []file
+	tables     []file
+	procedures []file // applied in one transaction
+	triggers   []file
+}
+
+func embedded() (fileSet, error) { return load(queensql.Files) }
+
+func load(fsys fs.FS) (set fileSet, err error) {
+	for step, patterns := range map[*[]file][]string{
+		&set.schemas:    {"schema.sql"},
+		&set.tables:     {"migrations/*/tables.sql", "tables/*.sql"},
+		&set.procedures: {"procedures/*.sql", "procedures/*/*.sql", "privileges.sql", "migrations/*/procedures.sql"},
+		&set.triggers:   {"triggers.sql"},
+	} {
+		if *step, err = readFiles(fsys, patterns); err != nil {
+			return fileSet{}, err
 		}
-		sum := sha256.Sum256(text)
-		files = append(files, file{
-			name: strings.TrimPrefix(name, "procedures/"), text: string(text), sha: hex.EncodeToString(sum[:]),
-		})
+	}
+	return set, nil
+}
+
+// readFiles returns the matches of each pattern in byte order of their names.
+func readFiles(fsys fs.FS, patterns []string) (files []file, err error) {
+	for _, pattern := range patterns {
+		names, err := fs.Glob(fsys, pattern)
+		if err != nil {
+			return nil, fmt.Errorf("list %s: %w", pattern, err)
+		}
+		for _, name := range names {
+			text, err := fs.ReadFile(fsys, name)
+			if err != nil {
+				return nil, fmt.Errorf("read %s: %w", name, err)
+			}
+			files = append(files, file{name: name, text: string(text)})
+		}
 	}
 	return files, nil
 }
 
-func fileNames(files []file) []string {
-	names := make([]string, len(files))
-	for i, f := range files {
-		names[i] = f.name
-	}
-	return names
-}
+// all returns the files in the order of application.
+func (s fileSet) all() []file { return slices.Concat(s.schemas, s.tables, s.procedures, s.triggers) }
 
-func embedded() ([]file, error) { return load(queensql.Files) }
+func checksum(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:])
+}
 
 // Fingerprint identifies the embedded files and their generation. Builds with equal fingerprints
 // produce the same schema and record.
@@ -77,8 +85,9 @@ func Fingerprint() (string, error) {
 	}
 	sum := sha256.New()
 	fmt.Fprintf(sum, "generation %d, compatible %d\n", Generation, MinCompatible)
-	for _, f := range files {
-		fmt.Fprintf(sum, "%s %s\n", f.name, f.sha)
+	fmt.Fprintf(sum, "objects %s\n", checksum(objectList))
+	for _, f := range files.all() {
+		fmt.Fprintf(sum, "%s %s\n", f.name, checksum(f.text))
 	}
 	return hex.EncodeToString(sum.Sum(nil)), nil
 }

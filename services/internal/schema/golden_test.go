@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -13,11 +12,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/schema"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
 
 //nolint:gochecknoglobals // a flag of the test binary
-var update = flag.Bool("update", false, "write testdata/schema.golden.txt anew")
+var update = flag.Bool("update", false, "write the golden files and objects.csv anew")
 
 // sections lists the queries of the dump. Each returns one line per row in a fixed order, and omits
 // owners and anything that differs between supported PostgreSQL versions.
@@ -97,18 +97,22 @@ func dump(ctx context.Context, db *pgdb.DB) (string, error) {
 // and MinCompatible, then run the test with -update.
 func TestTheCatalogueIsTheGoldenOne(t *testing.T) {
 	t.Parallel()
-	got, err := dump(t.Context(), pgtest.New(t))
-	require.NoError(t, err)
-	path := filepath.Join("testdata", "schema.golden.txt")
-	if *update {
-		require.NoError(t, os.MkdirAll("testdata", 0o755))
-		require.NoError(t, os.WriteFile(path, []byte(got), 0o644))
+	db := pgtest.New(t)
+	for path, describe := range map[string]func(context.Context, *pgdb.DB) (string, error){
+		"testdata/schema.golden.txt": dump,
+		"objects.csv":                schema.ListObjects,
+	} {
+		got, err := describe(t.Context(), db)
+		require.NoError(t, err)
+		if *update {
+			require.NoError(t, os.WriteFile(path, []byte(got), 0o644))
+		}
+		want, err := os.ReadFile(path)
+		require.NoError(t, err)
+		require.Empty(t, missing(string(want), got), "lines of %s that are gone; -update after looking at them", path)
+		require.Empty(t, missing(got, string(want)), "lines that %s lacks; -update after looking at them", path)
+		require.Equal(t, string(want), got)
 	}
-	want, err := os.ReadFile(path)
-	require.NoError(t, err)
-	require.Empty(t, missing(string(want), got), "lines of the golden file that are gone; -update after looking at them")
-	require.Empty(t, missing(got, string(want)), "lines that the golden file lacks; -update after looking at them")
-	require.Equal(t, string(want), got)
 }
 
 // missing returns the lines of a that are not in b.

@@ -2,6 +2,7 @@ package schema_test
 
 import (
 	"context"
+	"flag"
 	"os"
 	"testing"
 
@@ -9,10 +10,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/schema"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
 
-func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if *update {
+		schema.ForgetObjects()
+	}
+	os.Exit(pgtest.Main(m))
+}
 
 func open(t *testing.T, cfg pgdb.Config) *pgdb.DB {
 	t.Helper()

@@ -2,6 +2,7 @@ package schema_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"io/fs"
 	"strings"
 	"testing"
@@ -16,29 +17,30 @@ import (
 	queensql "github.com/queenmq/queen/sql"
 )
 
-// withExampleOption returns the embedded files plus the two lines that declare a queue option.
+// withExampleOption returns the embedded files plus the three lines that declare a queue option.
 func withExampleOption(t *testing.T) fstest.MapFS {
 	t.Helper()
-	names, err := fs.Glob(queensql.Files, "procedures/*.sql")
-	require.NoError(t, err)
 	fsys := fstest.MapFS{}
-	for _, name := range append(names, "schema.sql") {
-		text, err := queensql.Files.ReadFile(name)
-		require.NoError(t, err)
-		fsys[name] = &fstest.MapFile{Data: text}
-	}
+	require.NoError(t, fs.WalkDir(queensql.Files, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			fsys[name] = &fstest.MapFile{}
+			fsys[name].Data, err = queensql.Files.ReadFile(name)
+		}
+		return err
+	}))
 	insertBefore := func(name, anchor, line string) {
 		text := string(fsys[name].Data)
 		require.Contains(t, text, anchor)
 		fsys[name].Data = []byte(strings.Replace(text, anchor, line+"\n"+anchor, 1))
 	}
-	insertBefore("schema.sql", "CREATE UNIQUE INDEX IF NOT EXISTS queues_tenant_name_uk",
-		"ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS example_size INTEGER DEFAULT 7;")
+	insertBefore("tables/01_queues.sql", "    priority ", "example_size INTEGER DEFAULT 7,")
+	insertBefore(fmt.Sprintf("migrations/%03d/tables.sql", schema.Generation), "-- Generation",
+		"ALTER TABLE IF EXISTS queen.queues ADD COLUMN IF NOT EXISTS example_size INTEGER DEFAULT 7;")
 	insertBefore("procedures/012_configure.sql", "('priority',", "('exampleSize', 'example_size', 'integer', '7', 1, 100),")
 	return fsys
 }
 
-func TestAQueueOptionNeedsTwoLinesOfSQL(t *testing.T) {
+func TestAQueueOptionNeedsThreeLinesOfSQL(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	exec(t, db, `SELECT queen.configure_queue_v3('q', '{}', '00000000-0000-0000-0000-000000000001', '{}')`)
@@ -56,11 +58,6 @@ func TestAQueueOptionNeedsTwoLinesOfSQL(t *testing.T) {
 		require.Equal(t, c.want, scan[string](t, db, `SELECT r_options ->> 'exampleSize' FROM queen.queues, queen.queue_settings_v2(name, tenant_id)`))
 	}
 	require.Equal(t, "exampleSize", scan[string](t, db, `SELECT queen.configure_queue_v3('q', '{"exampleSize": true}', '00000000-0000-0000-0000-000000000001', '{}') ->> 'invalid'`))
-
-	exec(t, db, `ALTER TABLE queen.queues ALTER example_size DROP DEFAULT`)
-	result, err := schema.ApplyFS(t.Context(), db, files, schema.Options{})
-	require.NoError(t, err)
-	require.Equal(t, []string{"default of queen.queues.example_size (missing)"}, result.Repaired)
 
 	exec(t, db, `UPDATE queen.schema_files SET sha256 = 'other' WHERE name = 'schema.sql'`)
 	session(t, db, `LOCK TABLE queen.queues IN ROW EXCLUSIVE MODE`)

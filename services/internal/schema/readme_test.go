@@ -28,74 +28,60 @@ func readmeRows(t *testing.T, heading string) (rows [][]string) {
 }
 
 // createdIn maps each object of a kind, named without "queen.", to the file that creates it.
-func createdIn(t *testing.T, kind string) map[string]string {
+func createdIn(t *testing.T, form *regexp.Regexp) map[string]string {
 	t.Helper()
-	files, err := embedded()
-	require.NoError(t, err)
 	found := map[string]string{}
-	for _, f := range files {
-		objects, err := inventory(f.text)
-		require.NoError(t, err)
-		for _, o := range objects {
-			if name, ok := strings.CutPrefix(o.name, kind+" "); ok {
-				found[strings.TrimPrefix(name, "queen.")] = f.name
+	for _, f := range filesIn(t, "") {
+		for _, statement := range split(f.text) {
+			if m := form.FindStringSubmatch(statement); m != nil {
+				found[strings.TrimPrefix(m[1], "queen.")] = f.name
 			}
 		}
 	}
 	return found
 }
 
-func TestReadmeListsTheAreas(t *testing.T) {
+func TestReadmeListsTheSubjects(t *testing.T) {
 	t.Parallel()
-	files, err := embedded()
+	entries, err := os.ReadDir("../../../sql/procedures")
 	require.NoError(t, err)
-	require.Equal(t, mainFile, files[0].name)
-	var areas, listed []string
-	for _, name := range fileNames(files[1:]) {
-		require.Regexp(t, `^[0-9]{3}_[a-z0-9_]+\.sql$`, name)
-		if len(areas) == 0 || !strings.HasPrefix(name, areas[len(areas)-1]+"_") {
-			areas = append(areas, strings.TrimSuffix(name, ".sql"))
-		}
+	var subjects, listed []string
+	for _, e := range entries {
+		subjects = append(subjects, strings.TrimSuffix(e.Name(), ".sql"))
 	}
-	for _, row := range readmeRows(t, "Areas") {
+	for _, row := range readmeRows(t, "Procedures") {
 		listed = append(listed, row[0])
 	}
-	require.Equal(t, areas, listed, "a file starts a listed area or extends the name of its area")
+	require.Equal(t, subjects, listed)
 }
 
 func TestReadmeNamesTheFilesOfTablesAndPublicFunctions(t *testing.T) {
 	t.Parallel()
-	listed := map[string]string{}
+	listed := map[string]string{"schema_files": "schema.sql"}
 	for _, row := range readmeRows(t, "Tables") {
 		for table := range strings.SplitSeq(row[1], ", ") {
-			listed[table] = row[0]
+			listed[table] = "tables/" + row[0]
 		}
 	}
-	require.Equal(t, createdIn(t, "table"), listed)
-	functions := createdIn(t, "function")
+	require.Equal(t, createdIn(t, regexp.MustCompile(`^CREATE TABLE IF NOT EXISTS (\S+)`)), listed)
+	functions := createdIn(t, functionForm)
 	for _, row := range readmeRows(t, "Public functions") {
-		require.Equal(t, functions[row[0]], row[1], row[0])
+		require.Equal(t, functions[row[0]], "procedures/"+row[1], row[0])
 	}
 }
 
-// sqlTexts returns the definition of each function, and the other statements that may call one.
+// sqlTexts returns the definition of each function, and the other statements that may call one. Each is one line, without comments.
 func sqlTexts(t *testing.T) (functions map[string]string, statements []string) {
 	t.Helper()
-	files, err := embedded()
-	require.NoError(t, err)
+	comment := regexp.MustCompile(`(?m)(^| )-- .*`)
 	functions = map[string]string{}
-	for _, f := range files {
-		for s := (scanner{text: f.text}); s.pos < len(f.text); {
-			statement, word, err := s.next()
-			require.NoError(t, err)
-			head, body, err := flatten(statement)
-			require.NoError(t, err)
-			body, _, err = flatten(strings.ReplaceAll(body, "$q$", " ")) // quoted queries call functions too
-			require.NoError(t, err)
-			if m := functionForm.FindStringSubmatch(head); m != nil {
-				functions[m[1]] = head + " " + body
-			} else if word != "DROP" {
-				statements = append(statements, head, body)
+	for _, f := range filesIn(t, "") {
+		for _, statement := range split(f.text) {
+			statement = strings.Join(strings.Fields(comment.ReplaceAllString(statement, "")), " ")
+			if m := functionForm.FindStringSubmatch(statement); m != nil {
+				functions[m[1]] = statement
+			} else if !strings.HasPrefix(statement, "DROP") {
+				statements = append(statements, statement)
 			}
 		}
 	}
@@ -154,8 +140,8 @@ func TestEveryFunctionHasACaller(t *testing.T) {
 			}
 		}
 	}
-	for name, file := range createdIn(t, "function") {
-		if !used["queen."+name] && file != "099_previous.sql" {
+	for name, file := range createdIn(t, functionForm) {
+		if !used["queen."+name] && file != "procedures/099_previous.sql" {
 			t.Errorf("%s in %s has no caller: see \"Removing a function\" in sql/README.md", name, file)
 		}
 	}

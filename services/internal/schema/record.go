@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 )
+
+// unfinished stands for the checksum of the first file while the files are being applied.
+const unfinished = ""
 
 // entry is one row of queen.schema_files.
 type entry struct {
@@ -64,36 +66,25 @@ func (r record) newer() (bool, error) {
 	return true, nil
 }
 
-// checkKnown rejects a record that lists files of this generation which this build neither has nor
-// had, because a later build wrote them. Unknown files of older generations have been renamed or removed and are ignored.
-func (r record) checkKnown(files []file) error {
-	var strange []string
-	for name, e := range r.files {
-		known := slices.Contains(formerFiles, name) || slices.ContainsFunc(files, func(f file) bool { return f.name == name })
-		if !known && e.generation >= Generation {
-			strange = append(strange, name)
-		}
-	}
-	if len(strange) == 0 {
-		return nil
-	}
-	slices.Sort(strange)
-	return fmt.Errorf("%w: %s (generation %d)", ErrUnknownFiles, strings.Join(strange, ", "), Generation)
-}
-
-// outdated returns the files that were never applied or have changed since.
-func (r record) outdated(files []file) []file {
-	var todo []file
-	for _, f := range files {
-		if r.files[f.name].sha != f.sha {
-			todo = append(todo, f)
-		}
-	}
-	return todo
+// changed reports whether a file was never applied or has changed since. Rows of other files do not matter.
+func (r record) changed(files []file) bool {
+	return slices.ContainsFunc(files, func(f file) bool { return r.files[f.name].sha != checksum(f.text) })
 }
 
 // complete reports whether every file is recorded with this build's generation. During an upgrade,
-// the unchanged files still have the old one.
+// only the first one is.
 func (r record) complete(files []file) bool {
 	return !slices.ContainsFunc(files, func(f file) bool { return r.files[f.name].generation < Generation })
+}
+
+// record writes the rows of some files.
+func (a *applier) record(ctx context.Context, names, checksums []string) error {
+	err := a.execute(ctx, `INSERT INTO queen.schema_files (name, sha256, generation, min_compatible)
+		SELECT unnest($1::text[]), unnest($2::text[]), $3, $4 ON CONFLICT (name) DO UPDATE
+		SET sha256 = excluded.sha256, generation = excluded.generation,
+		    min_compatible = excluded.min_compatible, applied_at = now()`, names, checksums, Generation, MinCompatible)
+	if err != nil {
+		return fmt.Errorf("record the files: %w", err)
+	}
+	return nil
 }

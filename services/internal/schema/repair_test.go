@@ -33,17 +33,6 @@ func apply(t *testing.T, db *pgdb.DB) schema.Result {
 	return result
 }
 
-func TestInventoryCoversEveryObject(t *testing.T) {
-	t.Parallel()
-	unwatched, err := schema.Unwatched(t.Context(), pgtest.New(t))
-	require.NoError(t, err)
-	// The sequence of an identity column cannot be dropped by itself.
-	require.Equal(t, []string{
-		"sequence queen.log_staged_delayed_id_seq", "sequence queen.log_staged_id_seq",
-		"sequence queen.retention_history_id_seq", "sequence queen.system_metrics_id_seq", "sequence queen.worker_metrics_id_seq",
-	}, unwatched, "teach inventory.go the form that creates them")
-}
-
 func TestDamageIsRepaired(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
@@ -77,10 +66,10 @@ func TestDamageFromBeforeAnUpgradeIsRepaired(t *testing.T) {
 	db := pgtest.New(t)
 	whole := state(t, db)
 	exec(t, db, fmt.Sprintf(`UPDATE queen.schema_files SET generation = %d;
-		UPDATE queen.schema_files SET sha256 = 'older' WHERE name = '020_log_partition_counters.sql';
+		UPDATE queen.schema_files SET sha256 = 'older' WHERE name = 'triggers.sql';
 		ALTER TABLE queen.log_partitions DISABLE TRIGGER USER;
 		DROP FUNCTION queen.log_next_eviction_v1`, schema.Generation-1))
-	require.Len(t, apply(t, db).Repaired, 4)
+	require.Len(t, apply(t, db).Repaired, 3, "a missing function cannot be told from a new one")
 	require.Equal(t, whole, state(t, db))
 	require.NoError(t, schema.Check(t.Context(), db))
 }

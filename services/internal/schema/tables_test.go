@@ -35,7 +35,7 @@ const generation5Rights = `
 GRANT SELECT, INSERT, UPDATE, DELETE
 	ON queen.kv, queen.kv_quota, queen.kv_usage, queen.log_timers, queen_streams.queries, queen_streams.state TO PUBLIC;
 GRANT USAGE ON SEQUENCE queen.kv_version_seq TO PUBLIC;
-DELETE FROM queen.schema_files WHERE name = '029_table_properties.sql'`
+DELETE FROM queen.schema_files WHERE name = 'privileges.sql'`
 
 func TestAnUpgradeTakesTheRightsOfPublicAndKeepsThoseOfRuntimeRoles(t *testing.T) {
 	t.Parallel()

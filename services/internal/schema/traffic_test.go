@@ -54,7 +54,7 @@ func TestGivingUpNamesTheBlockingSession(t *testing.T) {
 func TestApplyRetriesUntilLockIsReleased(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
-	exec(t, db, `UPDATE queen.schema_files SET sha256 = 'other' WHERE name = '012_configure.sql'`)
+	exec(t, db, `UPDATE queen.schema_files SET sha256 = 'other' WHERE name = 'privileges.sql'`)
 	blocker := session(t, db, lockProcedures)
 	warned := false
 	log := slog.New(onWarn{Handler: slog.DiscardHandler, once: &sync.Once{}, fn: func() {
@@ -166,17 +166,14 @@ func TestClientsSeeNoErrorWhileAFunctionChangesItsResult(t *testing.T) {
 		if n%2 == 1 {
 			columns, values = "a INT, b TEXT", "1, 'x'"
 		}
-		return map[string]string{"001_f.sql": `
-			BEGIN;
+		return map[string]string{"procedures/f.sql": `
 			DROP FUNCTION IF EXISTS queen.f(INT);
 			CREATE FUNCTION queen.f(p INT) RETURNS TABLE (` + columns + `) LANGUAGE plpgsql AS
 				$$ BEGIN RETURN QUERY SELECT ` + values + `; END $$;
-			COMMIT;
 			CREATE OR REPLACE FUNCTION queen.outer_f() RETURNS BIGINT LANGUAGE plpgsql AS
 				$$ BEGIN RETURN (SELECT sum(a) FROM queen.f(1)); END $$;`}
 	}
 	applyVersion := func(n int) error {
-		exec(t, db, `DELETE FROM queen.schema_files WHERE name <> 'schema.sql'`)
 		_, err := schema.ApplyFS(t.Context(), db, corpus(t, version(n)), schema.Options{})
 		return err
 	}
@@ -207,7 +204,6 @@ func TestAnUpgradeDiscardsThePlansOfAllSessions(t *testing.T) {
 func testDiscardedPlans(t *testing.T, fails bool) {
 	t.Helper()
 	db := pgtest.New(t)
-	exec(t, db, `DELETE FROM queen.schema_files WHERE name <> 'schema.sql'`)
 	session := func() func(sql string) error {
 		conn, err := db.Session(t.Context())
 		require.NoError(t, err)
@@ -231,9 +227,9 @@ func testDiscardedPlans(t *testing.T, fails bool) {
 	require.NoError(t, owner(`DROP FUNCTION queen.f();`+create+`COMMIT`))
 	first.Wait()
 
-	files := map[string]string{"001_drops.sql": `DROP FUNCTION IF EXISTS queen.other();`}
+	files := map[string]string{"procedures/drops.sql": `DROP FUNCTION IF EXISTS queen.other();`}
 	if fails {
-		files["002_fails.sql"] = `SELECT 1 / 0;`
+		files["triggers.sql"] = `SELECT 1 / 0;`
 	}
 	_, err := schema.ApplyFS(t.Context(), db, corpus(t, files), schema.Options{})
 	require.Equal(t, fails, err != nil, err)

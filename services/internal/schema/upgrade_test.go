@@ -4,9 +4,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sync/errgroup"
 
-	"github.com/queenmq/queen/services/internal/schema"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
 
@@ -17,21 +15,10 @@ func TestUpgradeReplacesTheForeignKeyOfSegments(t *testing.T) {
 	require.NoError(t, call(t.Context(), db, `SELECT queen.log_push_multi_v1(array_fill('q'::text, ARRAY[500]),
 		(SELECT array_agg('p' || g) FROM generate_series(1, 500) AS g), array_fill(1, ARRAY[500]),
 		array_fill('\x000102030405060708090a0b0c0d0e0f'::bytea, ARRAY[500]), array_fill(-2::bigint, ARRAY[500]), array_fill('\x00'::bytea, ARRAY[500]))`))
-	exec(t, db, `UPDATE queen.schema_files SET sha256 = 'older' WHERE name = '001_log_schema_segments.sql';
+	exec(t, db, `UPDATE queen.schema_files SET sha256 = 'older' WHERE name = 'migrations/007/tables.sql';
 		DROP TRIGGER trg_partitions_deleted_segments ON queen.log_partitions;
 		ALTER TABLE queen.log_segments ADD FOREIGN KEY (partition_id) REFERENCES queen.log_partitions (id) ON DELETE CASCADE`)
-	done := make(chan struct{})
-	var g errgroup.Group
-	for _, sql := range []string{
-		`SELECT queen.log_push_multi_v1('{q}', '{p1}', '{1}', ARRAY['\x000102030405060708090a0b0c0d0e0f'::bytea], '{-2}', ARRAY['\x00'::bytea])`,
-		`SELECT count(*) FROM queen.log_segments AS s JOIN queen.log_partitions AS p ON p.id = s.partition_id`, // locks the segments first
-	} {
-		g.Go(loop(done, func() error { return call(t.Context(), db, sql) }))
-	}
-	_, err := schema.Apply(t.Context(), db, schema.Options{})
-	close(done)
-	require.NoError(t, err)
-	require.NoError(t, g.Wait())
+	apply(t, db)
 	require.Zero(t, scan[int](t, db, `SELECT count(*) FROM pg_constraint WHERE conrelid = 'queen.log_segments'::regclass AND contype = 'f'`))
 
 	const partitions = `SELECT count(DISTINCT partition_id) FROM queen.log_segments`

@@ -116,10 +116,10 @@ func TestReapplyingKeepsTheTriggers(t *testing.T) {
 	for i, name := range names {
 		before[i] = b.count(triggers, name)
 	}
-	b.exec(`UPDATE queen.schema_files SET sha256 = 'other' WHERE name ~ '^(019|020)_'`)
+	b.exec(`UPDATE queen.schema_files SET sha256 = 'other' WHERE name = 'triggers.sql'`)
 	result, err := schema.Apply(t.Context(), b.db, schema.Options{})
 	require.NoError(t, err)
-	require.Contains(t, result.Applied, "020_log_partition_counters.sql")
+	require.Contains(t, result.Applied, "triggers.sql")
 	for i, name := range names {
 		require.Equal(t, before[i], b.count(triggers, name), name)
 	}

@@ -192,9 +192,11 @@ func TestADatabaseThatIsNotUTF8(t *testing.T) {
 			requireNoServiceStarts(t, db, nil, "ENCODING 'UTF8'")
 
 			// An existing installation is upgraded and still finds the names it has stored.
-			tables, err := os.ReadFile("../../../sql/schema.sql")
-			require.NoError(t, err)
-			db.Exec(t, string(tables))
+			for _, file := range []string{"schema.sql", "tables/01_queues.sql"} {
+				text, err := os.ReadFile("../../../sql/" + file)
+				require.NoError(t, err)
+				db.Exec(t, string(text))
+			}
 			db.Exec(t, `INSERT INTO queen.queues (tenant_id, name) VALUES ($1, 'é日本')`, harness.Tenant())
 			b := harness.StartOn(t, db)
 			require.Contains(t, b.Log(), "move to a UTF8 database")

@@ -129,7 +129,7 @@ func TestDocumentedTestCommandsSelectTests(t *testing.T) {
 
 func TestNamedSQLFunctionsExist(t *testing.T) {
 	t.Parallel()
-	procedures := string(concat(t, "sql/procedures/*.sql"))
+	procedures := string(concat(t, "sql/procedures/*.sql")) + string(concat(t, "sql/procedures/*/*.sql"))
 	function := regexp.MustCompile("`(?:queen\\.)?([a-z]\\w+_v\\d)`")
 	for _, file := range append(manualPages(t), "CONTRIBUTING.md") {
 		for _, match := range function.FindAllStringSubmatch(prose(t, file), -1) {

@@ -1,0 +1,112 @@
+-- Generation 8 to 9: what changes together with the procedures.
+
+DROP FUNCTION IF EXISTS queen.application_restrict_v1(REGPROCEDURE);
+DROP FUNCTION IF EXISTS queen.application_tenant_v1();
+DROP FUNCTION IF EXISTS queen.configure_queue_v1(TEXT, JSONB, UUID);
+DROP FUNCTION IF EXISTS queen.configure_queue_v2(TEXT, JSONB, UUID);
+DROP FUNCTION IF EXISTS queen.delete_consumer_group_for_queue_v1(TEXT, TEXT, BOOLEAN, UUID);
+DROP FUNCTION IF EXISTS queen.dlq_error_matches_v1(JSONB, TEXT, TEXT);
+DROP FUNCTION IF EXISTS queen.get_overview_v1(UUID);
+DROP FUNCTION IF EXISTS queen.get_prometheus_metrics_v1(INTEGER);
+DROP FUNCTION IF EXISTS queen.grant_application(TEXT, UUID, TEXT[]);
+DROP FUNCTION IF EXISTS queen.group_lag_page_v1(UUID, INTEGER, INTEGER);
+DROP FUNCTION IF EXISTS queen.kv_ver_v1(BIGINT, TIMESTAMPTZ, TIMESTAMPTZ);
+DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER, BOOLEAN, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_ack_completed_v1(UUID, TEXT, TEXT, BYTEA);
+DROP FUNCTION IF EXISTS queen.log_ack_decide_v1(UUID, TEXT, TEXT, BYTEA[], TEXT[], BIGINT, BIGINT, BIGINT[]);
+DROP FUNCTION IF EXISTS queen.log_ack_decide_v2(UUID, TEXT, TEXT, BYTEA[], TEXT[], BIGINT[], INT8RANGE, BYTEA, BIGINT, BIGINT, BIGINT[], INTEGER[],
+    TEXT[]);
+DROP FUNCTION IF EXISTS queen.log_ack_refresh_v1(UUID, BIGINT, BIGINT, BYTEA[], BIGINT, BIGINT[]);
+DROP FUNCTION IF EXISTS queen.log_ack_seek_v1(UUID, TEXT, TEXT, BYTEA[]);
+DROP FUNCTION IF EXISTS queen.log_claim_lease_v1(TID[], BIGINT[], BIGINT[], INTEGER[], INTEGER[], INTEGER[], BOOLEAN[], TEXT[], INTEGER[], BOOLEAN,
+    BOOLEAN, TIMESTAMPTZ);
+DROP FUNCTION IF EXISTS queen.log_claim_v1(TEXT, UUID[], UUID, TEXT[], TEXT[], INTEGER[], BIGINT[], INTEGER[], BOOLEAN[], BOOLEAN, INTEGER, BOOLEAN,
+    TEXT, TEXT, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_cursor_figures_v1();
+DROP FUNCTION IF EXISTS queen.log_cursor_lag_v1(BIGINT, BIGINT, BIGINT);
+DROP FUNCTION IF EXISTS queen.log_dlq_find_v1(UUID, UUID, TEXT, UUID);
+DROP FUNCTION IF EXISTS queen.log_fetch_positions_v1(UUID[], TEXT[], TEXT[], BIGINT[]);
+DROP FUNCTION IF EXISTS queen.log_fetch_v1(UUID, TEXT[], TEXT[], BIGINT[], BIGINT[], INTEGER, BIGINT, BIGINT, INTEGER);
+DROP FUNCTION IF EXISTS queen.log_handover_v1(UUID[], TEXT[], BIGINT[], TEXT[], INTEGER[], TEXT[], BIGINT[], INTEGER[], BIGINT[], TIMESTAMPTZ[],
+    BOOLEAN[]);
+DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER);
+DROP FUNCTION IF EXISTS queen.log_hotlist_watch_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, INTEGER[], TEXT[]);
+DROP FUNCTION IF EXISTS queen.log_lane_figures_v1(BIGINT, BIGINT, BIGINT);
+DROP FUNCTION IF EXISTS queen.log_lane_progress_v1(UUID);
+DROP FUNCTION IF EXISTS queen.log_lane_v1(UUID, TEXT, TEXT, INTEGER, UUID, INTEGER);
+DROP FUNCTION IF EXISTS queen.log_lanes_pending_v1(UUID[], TEXT[], TEXT[], TEXT[]);
+DROP FUNCTION IF EXISTS queen.log_next_written_v1(UUID, BIGINT);
+DROP FUNCTION IF EXISTS queen.log_partition_conflates_v1(UUID, TEXT);
+DROP FUNCTION IF EXISTS queen.log_pop_known_v1(UUID, TIMESTAMPTZ, UUID[], TIMESTAMPTZ[]);
+DROP FUNCTION IF EXISTS queen.log_pop_lanes_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_pop_list_v2(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID, UUID[],
+    TIMESTAMPTZ[], BIGINT, INTEGER, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_pop_multi_v1(UUID, TEXT, TEXT, TEXT[], INTEGER[], INTEGER[], TEXT[], BIGINT[], BOOLEAN[], BOOLEAN, UUID[], BIGINT[],
+    TIMESTAMPTZ[], BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_pop_ready_v1(UUID[], TEXT, TIMESTAMPTZ, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_pop_span_set_v1(UUID, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, TIMESTAMPTZ[],
+    UUID[]);
+DROP FUNCTION IF EXISTS queen.log_pop_span_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID, BIGINT,
+    TIMESTAMPTZ[], UUID[]);
+DROP FUNCTION IF EXISTS queen.log_purge_rows_v1(TEXT, UUID[], TIMESTAMPTZ);
+DROP FUNCTION IF EXISTS queen.log_purged_span_v1(UUID, BIGINT, BIGINT);
+DROP FUNCTION IF EXISTS queen.log_readers_v1(UUID, UUID);
+DROP FUNCTION IF EXISTS queen.log_retention_plan_v1();
+DROP FUNCTION IF EXISTS queen.log_staged_oldest_v1(SMALLINT[], INTEGER, UUID[], TEXT[], TEXT[]);
+DROP FUNCTION IF EXISTS queen.log_staged_rows_v1(SMALLINT, UUID[], TEXT[], TEXT[]);
+DROP FUNCTION IF EXISTS queen.log_timers_claim_v1(SMALLINT[], TIMESTAMPTZ, INTEGER, INTEGER, INTEGER);
+DROP FUNCTION IF EXISTS queen.log_timers_lanes_v1(UUID[], TEXT[], TEXT[]);
+DROP FUNCTION IF EXISTS queen.queue_default_columns_v1(JSONB);
+DROP FUNCTION IF EXISTS queen.queue_option_list_v1();
+DROP FUNCTION IF EXISTS queen.queue_options_with_flags_v1(JSONB);
+DROP FUNCTION IF EXISTS queen.queue_rates_v1(INTEGER);
+DROP FUNCTION IF EXISTS queen.queue_settings_v1(TEXT, UUID);
+DROP FUNCTION IF EXISTS queen.queue_switched_off_v1(queen.queues, JSONB);
+DROP FUNCTION IF EXISTS queen.queue_switched_on_v1(queen.queues, queen.queues, TEXT[]);
+DROP FUNCTION IF EXISTS queen.spool_check_fence_v1(BIGINT);
+DROP FUNCTION IF EXISTS queen.spool_recent_start_v1(UUID, TEXT, TEXT, DOUBLE PRECISION);
+DROP FUNCTION IF EXISTS queen.sqs_options_v1(queen.queues);
+DROP FUNCTION IF EXISTS queen.sqs_partition_backlog_v1(UUID, BIGINT, BIGINT, BIGINT, TEXT[], TIMESTAMPTZ[]);
+DROP FUNCTION IF EXISTS queen.sqs_status_ranges_v1(UUID, BIGINT, BIGINT, TEXT, BIGINT);
+
+SELECT queen.grant_added_table_v1(t.r_table::regclass, t.r_changes) FROM queen.runtime_tables_v1() AS t
+WHERE t.r_table IN ('queen.encrypting_names');
+
+-- Before generation 9, retryDelay and maxSize applied only together with a flag. This sets those without it to 0, so that
+-- no queue changes its behaviour, and only then gives new queues a delay. The new functions give the converted values their
+-- meaning. It comes last, because it holds ACCESS EXCLUSIVE on queues until the commit.
+DO $$
+DECLARE
+    v_tenant  UUID;
+    v_options JSONB;
+    v_shared  JSONB;
+    v_all     JSONB;
+BEGIN
+    IF NOT EXISTS (
+        SELECT FROM pg_catalog.pg_attrdef AS d JOIN pg_catalog.pg_attribute AS a ON a.attrelid = d.adrelid AND a.attnum = d.adnum
+        WHERE d.adrelid = 'queen.queues'::regclass AND a.attname = 'retry_delay' AND pg_catalog.pg_get_expr(d.adbin, d.adrelid) = '1000'
+    ) THEN
+        RETURN;
+    END IF;
+    ALTER TABLE queen.queues ALTER retry_limit SET DEFAULT 10, ALTER retry_delay SET DEFAULT 2000, ALTER retry_backoff SET DEFAULT 2;
+    UPDATE queen.queues
+    SET retry_delay = CASE WHEN retry_delay_active THEN retry_delay ELSE 0 END, max_queue_size = CASE WHEN max_size_active THEN max_queue_size ELSE 0 END;
+
+    v_shared := (queen.queue_defaults_v1(NULL)).r_options;
+    FOR v_tenant, v_options IN SELECT d.tenant_id, d.options FROM queen.queue_defaults AS d UNION ALL SELECT NULL, v_shared LOOP
+        -- A tenant's value did not take the installation's flag, and a delay of 1000 did not imply its own.
+        v_all := v_shared - CASE WHEN v_options ? 'retryDelay' THEN 'retryDelayActive' ELSE '' END
+            - CASE WHEN v_options ? 'maxSize' THEN 'maxSizeActive' ELSE '' END || v_options;
+        v_options := queen.queue_options_without_flags_v1((v_options - 'ttl')
+            || CASE WHEN v_options ?| '{retryDelay,retryDelayActive}' THEN jsonb_build_object('retryDelay', COALESCE(v_all -> 'retryDelay', '1000'),
+                   'retryDelayActive', COALESCE(v_all -> 'retryDelayActive', to_jsonb(v_all -> 'retryDelay' <> '1000'))) ELSE '{}' END
+            || CASE WHEN v_options ? 'maxSizeActive' THEN jsonb_build_object('maxSize', COALESCE(v_all -> 'maxSize', '0')) ELSE '{}' END);
+        UPDATE queen.queue_defaults AS d SET options = v_options, columns = queen.queue_columns_v1(v_options) WHERE d.tenant_id = v_tenant;
+        UPDATE queen.system_state AS s SET value = jsonb_build_object('options', v_options, 'columns', queen.queue_columns_v1(v_options))
+        WHERE s.key = 'queue_defaults' AND v_tenant IS NULL;
+    END LOOP;
+END
+$$;
+
+-- idx_queues_max_size replaces it, and the functions of generation 8 needed it until now.
+DROP INDEX IF EXISTS queen.idx_queues_bounded;
