@@ -3,7 +3,7 @@
 -- Locks: queue rows FOR KEY SHARE and the inserts, each ordered by its unique key. Callers take them
 -- before they lock any partition (invariant lock-order). The locks of log_create_cursors_v1 are only tried.
 --
--- 003_log_push.sql explains why plan_cache_mode and enable_seqscan are pinned. The functions that do not pin them rely on
+-- 003_log_push/push.sql explains why plan_cache_mode and enable_seqscan are pinned. The functions that do not pin them rely on
 -- their callers for that.
 
 -- Returns the ids of partitions, and NULL for those that do not exist. An id in p_known is taken as it is.
@@ -20,7 +20,7 @@ BEGIN
 END
 $$;
 
--- Two of the keys of 004_log_pop_advisory_locks.sql. A push needs them as soon as this file is applied.
+-- Two of the keys of 004_log_pop/advisory_locks.sql. A push needs them as soon as this file is applied.
 CREATE OR REPLACE FUNCTION queen.log_group_key_v1(p_tenant UUID, p_group TEXT)
 RETURNS BIGINT
 LANGUAGE sql IMMUTABLE

@@ -1,5 +1,4 @@
--- The status summary of the whole installation. The functions are PL/pgSQL because the metrics
--- tables are created later, by 019_worker_metrics.sql.
+-- The status summary of the whole installation.
 --
 -- Locks: only those of a SELECT.
 

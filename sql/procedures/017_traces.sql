@@ -1,9 +1,10 @@
--- Recording and reading message traces. The paging helpers are in 010_listing_pages.sql.
+-- Recording, reading and expiring message traces. The paging helpers are in 016_messages/pages.sql.
 --
 -- Traces outlive a partition that cleanup has removed. Their tenant can still read them
 -- by partition and transaction id. The listings by name show only traces whose partition exists.
 --
 -- Locks: only those of a SELECT. record_trace_v1 inserts new rows and locks no existing ones.
+-- traces_expire_v1 locks the rows that it deletes.
 
 -- Records a consumer's trace event for a message, which need not exist. The keys are transactionId,
 -- partitionId, consumerGroup (default __QUEUE_MODE__), eventType (info), data ({}), workerId,
@@ -230,4 +231,35 @@ BEGIN
     RETURN queen.page_v1('trace_names', v_rows, v_tokens, p_limit) || jsonb_build_object(
         'total', v_total, 'pagination', jsonb_build_object('limit', p_limit, 'offset', p_offset));
 END
+$$;
+
+-- Deletes the oldest traces from before p_cutoff, with their names, and returns their number. It stops
+-- after p_rows traces, or with the one that reaches 32 MiB.
+CREATE OR REPLACE FUNCTION queen.traces_expire_v1(p_cutoff TIMESTAMPTZ, p_rows INT)
+RETURNS BIGINT
+LANGUAGE sql VOLATILE
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+    WITH deleted AS (
+        DELETE FROM queen.message_traces AS t
+        WHERE t.ctid = ANY (ARRAY(
+            SELECT w.place
+            FROM (
+                SELECT o.place, sum(o.size) OVER (ROWS UNBOUNDED PRECEDING) - o.size AS before
+                FROM (
+                    SELECT x.ctid AS place, pg_column_size(x.data) AS size FROM queen.message_traces AS x
+                    WHERE x.created_at < p_cutoff ORDER BY x.created_at LIMIT p_rows) AS o) AS w
+            WHERE w.before < 33554432))
+        RETURNING 1)
+    SELECT count(*) FROM deleted
+$$;
+
+-- Returns how many traces traces_expire_v1 would delete without its limits.
+CREATE OR REPLACE FUNCTION queen.traces_expire_forecast_v1(p_cutoff TIMESTAMPTZ)
+RETURNS BIGINT
+LANGUAGE sql STABLE
+AS $$
+    SELECT count(*) FROM queen.message_traces AS t WHERE t.created_at < p_cutoff
 $$;

@@ -85,3 +85,118 @@ AS $$
     SELECT count(*) FROM queen.queues AS q
     WHERE NOT q.retention_enabled AND (q.retention_seconds > 0 OR q.completed_retention_seconds > 0)
 $$;
+
+-- The retention rules of each queue, and the groups for which old messages are kept.
+
+-- Lists the groups that have not consumed a queue's messages from before p_cutoff, the oldest message
+-- first. It examines the p_limit partitions with the oldest messages; "truncated" reports that there
+-- are more. The groups are those of log_consumed_v1. A NULL group stands for partitions without any
+-- cursor, in which completed retention deletes nothing.
+CREATE OR REPLACE FUNCTION queen.retention_kept_for_v1(p_queue_id UUID, p_cutoff TIMESTAMPTZ, p_limit INTEGER)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET work_mem = '32MB'
+SET jit = off
+AS $$
+BEGIN
+    RETURN (
+        WITH readers AS MATERIALIZED (
+            SELECT g.r_group, g.r_at FROM queen.log_queue_groups_v1(p_queue_id) AS g
+        ), due AS MATERIALIZED (
+            SELECT p AS part, p.id, p.name, p.log_start, p.oldest_live_at, p.replay_end, n.r_next AS due_end
+            FROM queen.log_partitions AS p
+            CROSS JOIN LATERAL queen.log_next_at_v1(p, p_cutoff) AS n
+            WHERE p.queue_id = p_queue_id AND p.oldest_live_at < p_cutoff
+            ORDER BY p.oldest_live_at, p.id
+            LIMIT p_limit
+        ), needed AS MATERIALIZED (
+            SELECT g.consumer_group, d.name, d.due_end - n.next AS messages,
+                   CASE WHEN n.next = d.log_start THEN d.oldest_live_at ELSE (SELECT s.r_at FROM queen.log_pending_since_v1(d.id, n.next) AS s) END AS at
+            FROM due AS d
+            LEFT JOIN LATERAL (
+                SELECT c.consumer_group, queen.log_passed_v1(d.id, d.replay_end, c.consumer_group, c.committed) + 1 AS next
+                FROM queen.log_consumers AS c WHERE c.partition_id = d.id
+                UNION ALL
+                SELECT r.r_group, n.r_next FROM readers AS r
+                CROSS JOIN LATERAL queen.log_next_at_v1(d.part, r.r_at) AS n
+                WHERE r.r_at < p_cutoff AND (
+                    SELECT c.committed FROM queen.log_consumers AS c WHERE c.partition_id = d.id AND c.consumer_group = r.r_group) IS NULL
+            ) AS g ON TRUE
+            CROSS JOIN LATERAL (SELECT greatest(g.next, d.log_start) AS next) AS n
+            WHERE n.next < d.due_end
+        )
+        SELECT jsonb_build_object(
+            'keptFor', COALESCE(jsonb_agg(jsonb_build_object(
+                'consumerGroup', k.consumer_group,
+                'messages', k.messages,
+                'partitions', k.partitions,
+                'oldestMessageAt', queen.iso_ms_v1(k.at),
+                'overdueSeconds', queen.seconds_since_v1(k.at + (now() - p_cutoff)),
+                'oldestPartition', k.name
+            ) ORDER BY k.at, k.messages DESC, k.consumer_group COLLATE "C"), '[]'),
+            'truncated', EXISTS (
+                SELECT FROM queen.log_partitions AS p WHERE p.queue_id = p_queue_id AND p.oldest_live_at < p_cutoff OFFSET p_limit))
+        FROM (
+            SELECT n.consumer_group, sum(n.messages) AS messages, count(*) AS partitions, min(n.at) AS at,
+                   (array_agg(n.name ORDER BY n.at, n.name COLLATE "C"))[1] AS name
+            FROM needed AS n
+            GROUP BY n.consumer_group
+        ) AS k
+    );
+END
+$$;
+
+-- Lists a page of a tenant's queues with their retention rules. Those whose oldest message is furthest
+-- past completedRetentionSeconds come first. The filters and the paging are as in queue_page_v1. The
+-- overdue queues of a page examine p_partitions partitions between them.
+CREATE OR REPLACE FUNCTION queen.retention_page_v1(
+    p_tenant UUID, p_queue TEXT, p_name TEXT, p_rank BIGINT, p_after TEXT, p_limit INTEGER, p_partitions INTEGER)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+BEGIN
+    RETURN (
+        WITH matches AS MATERIALIZED (
+            SELECT q.id, q.name::TEXT COLLATE "C" AS name, q.retention_enabled, q.retention_seconds, q.completed_retention_seconds,
+                   q.max_wait_time_seconds, o.at AS oldest, d.due, queen.page_rank_v1(CASE WHEN d.due THEN o.at + r.period END) AS rank, r.period
+            FROM queen.queues AS q
+            LEFT JOIN LATERAL (
+                SELECT greatest(p.oldest_live_at, '0001-01-01T00:00:00Z') AS at FROM queen.log_partitions AS p
+                WHERE p.queue_id = q.id AND p.oldest_live_at IS NOT NULL
+                ORDER BY p.oldest_live_at
+                LIMIT 1
+            ) AS o ON TRUE
+            CROSS JOIN LATERAL (SELECT make_interval(secs => q.completed_retention_seconds) AS period) AS r
+            CROSS JOIN LATERAL (SELECT (q.retention_enabled AND q.completed_retention_seconds > 0 AND o.at < now() - r.period) IS TRUE AS due) AS d
+            WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1() AND (p_queue IS NULL OR q.name = p_queue)
+              AND (p_name IS NULL OR strpos(lower(q.name), lower(p_name)) > 0)
+        ), page AS MATERIALIZED (
+            SELECT m.* FROM matches AS m
+            WHERE p_after IS NULL OR (m.rank, m.name) > (p_rank, p_after)
+            ORDER BY m.rank, m.name
+            LIMIT p_limit + 1
+        )
+        SELECT queen.page_v1('queues', array_agg(jsonb_build_object(
+                   'queue', l.name,
+                   'retentionEnabled', l.retention_enabled IS TRUE,
+                   'retentionSeconds', COALESCE(l.retention_seconds, 0),
+                   'completedRetentionSeconds', COALESCE(l.completed_retention_seconds, 0),
+                   'maxWaitTimeSeconds', COALESCE(l.max_wait_time_seconds, 0),
+                   'messages', COALESCE(s.total_messages, 0),
+                   'retainedBytes', COALESCE(s.retained_bytes, 0),
+                   'oldestMessageAt', queen.iso_ms_v1(l.oldest)
+               ) || CASE WHEN l.due
+                   THEN queen.retention_kept_for_v1(l.id, now() - l.period, greatest(p_partitions / (SELECT count(*) FROM page AS x WHERE x.due), 1)::INT)
+                   ELSE '{"keptFor": [], "truncated": false}' END
+               ORDER BY l.rank, l.name), array_agg(l.rank || '.' || l.name ORDER BY l.rank, l.name), p_limit)
+            || jsonb_build_object('total', (SELECT count(*) FROM matches))
+        FROM page AS l
+        LEFT JOIN LATERAL queen.queue_figures_v1(l.id) AS s ON TRUE
+    );
+END
+$$;

@@ -1,5 +1,4 @@
 -- The declarations and quotas of ephemeral queues. Their messages exist only in the memory of brokers.
--- The tables are in schema.sql, because 029_table_properties.sql must find them.
 --
 -- Locks: one row of queen.ephemeral_queues in a call, and no other row in the same transaction. The shared
 -- advisory locks (737006, hash of a broker's name) never wait, and only show in pg_locks which brokers run.

@@ -2,7 +2,7 @@
 -- pg_upgrade no statistics, and a dump no role and often no privilege. Any of them may leave out the rows of a table.
 --
 -- Locks: the checks take only those of a SELECT, and leave a table that is locked against reading for the next start.
--- copy_reopen_sqs_v1 takes those of a seek (002_sqs_schema_log.sql).
+-- copy_reopen_sqs_v1 takes those of a seek (026_sqs/log.sql).
 
 -- Lists the sequences that would repeat a stored value. A sample of the rows shows that without a full scan.
 CREATE OR REPLACE FUNCTION queen.copy_sequences_v1()

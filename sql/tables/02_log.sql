@@ -20,7 +20,7 @@ CREATE TABLE IF NOT EXISTS queen.log_partitions (
     -- The first offset that no purge has deleted, or NULL if there was no purge. The sidecar keeps purged
     -- messages for the dedup window, but the listing leaves them out.
     purged_below     BIGINT,
-    -- The exact time of the last write (001_log_schema_writes.sql).
+    -- The exact time of the last write (001_log_schema/writes.sql).
     written_at       TIMESTAMPTZ,
     -- The last offset of the newest segment with only_group, or NULL.
     replay_end       BIGINT,
@@ -36,7 +36,7 @@ CREATE TABLE IF NOT EXISTS queen.log_partitions (
 );
 
 -- Lets a wildcard pop scan only recently written partitions. last_write_at changes at most once a
--- minute, so that most pushes are HOT updates (001_log_schema_writes.sql).
+-- minute, so that most pushes are HOT updates (001_log_schema/writes.sql).
 CREATE INDEX IF NOT EXISTS idx_log_partitions_queue_write
     ON queen.log_partitions (queue_id, last_write_at);
 
@@ -54,7 +54,7 @@ CREATE INDEX IF NOT EXISTS idx_log_partitions_empty_by_queue
     ON queen.log_partitions (queue_id, last_write_at, id) WHERE oldest_live_at IS NULL;
 
 -- The messages. Pops read them by primary key, and there is no other index. A trigger deletes them with
--- their partition (001_log_schema_segments.sql).
+-- their partition (030_queue_deletion.sql).
 CREATE TABLE IF NOT EXISTS queen.log_segments (
     partition_id        UUID NOT NULL,
     base_offset         BIGINT NOT NULL,

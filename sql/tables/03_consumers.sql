@@ -65,11 +65,11 @@ CREATE TABLE IF NOT EXISTS queen.log_consumers (
     failed_at         TIMESTAMPTZ,
     last_error        TEXT,
     failed_attempts   INTEGER,
-    -- The envelope of last_error, or NULL (001_log_schema_keys_errors.sql).
+    -- The envelope of last_error, or NULL (033_encryption/errors.sql).
     sealed_error      JSONB,
     -- TRUE if the lease delivered only the message at batch_end. It has no meaning without a lease.
     conflated         BOOLEAN,
-    -- The state of maxDeliveries (004_log_pop_deliveries.sql). alone is TRUE if the leased message is the only one
+    -- The state of maxDeliveries (004_log_pop/deliveries.sql). alone is TRUE if the leased message is the only one
     -- that its consumer handles, so that an expiry counts against it. It has no meaning without a lease.
     alone             BOOLEAN,
     -- The end of the last batch whose lease expired. Messages up to it are delivered alone.

@@ -18,7 +18,7 @@ CREATE TABLE IF NOT EXISTS queen.log_dlq (
     key_id         TEXT,
     -- The headers of the message, or NULL.
     headers        JSONB,
-    -- The envelope of the error, or NULL (001_log_schema_keys_errors.sql). Its key can be newer than that of the payload.
+    -- The envelope of the error, or NULL (033_encryption/errors.sql). Its key can be newer than that of the payload.
     sealed_error   JSONB,
     -- The cause is stored because computing it for every row of a large backlog takes seconds. It is
     -- NULL in rows written before generation 6.

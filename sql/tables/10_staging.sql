@@ -71,7 +71,7 @@ CREATE INDEX IF NOT EXISTS idx_log_staged_delayed_queue
 -- A delayed push or queen.send finds a waiting message with its id here.
 CREATE INDEX IF NOT EXISTS idx_log_staged_delayed_txn ON queen.log_staged_delayed (hashtextextended("partition" || txn, 0)) WHERE txn IS NOT NULL;
 
--- One row per deleted queue that still has staged or delayed messages (003_log_push_staged_discard.sql).
+-- One row per deleted queue that still has staged or delayed messages (031_staging/discard.sql).
 CREATE TABLE IF NOT EXISTS queen.log_staged_deletions (
     tenant_id  UUID NOT NULL,
     queue      TEXT NOT NULL,

@@ -18,7 +18,7 @@ CREATE TABLE IF NOT EXISTS queen.sqs_queues (
     adopted_through   UUID,
     created_at        TIMESTAMPTZ NOT NULL DEFAULT now(),
     updated_at        TIMESTAMPTZ NOT NULL DEFAULT now(),
-    -- TRUE if it was a native queue first. MessageRetentionPeriod then never lowers retentionSeconds (002_sqs_schema_retention.sql).
+    -- TRUE if it was a native queue first. MessageRetentionPeriod then never lowers retentionSeconds (026_sqs/retention.sql).
     adopted           BOOLEAN NOT NULL DEFAULT FALSE,
     -- The creation of the row, or the upgrade to generation 8.
     retention_since   TIMESTAMPTZ NOT NULL DEFAULT now()
@@ -51,7 +51,7 @@ CREATE TABLE IF NOT EXISTS queen.sqs_messages (
     attempt_position  SMALLINT,
     attempt_size      SMALLINT,
     attempt_id        TEXT COLLATE "C",
-    -- In a standard queue: the partition is a message group (036_sqs_fairness.sql).
+    -- In a standard queue: the partition is a message group (026_sqs/fairness.sql).
     grouped           BOOLEAN NOT NULL DEFAULT FALSE,
     PRIMARY KEY (partition_id, last_offset)
 ) WITH (
@@ -69,7 +69,7 @@ CREATE INDEX IF NOT EXISTS idx_sqs_messages_received ON queen.sqs_messages (queu
 CREATE INDEX IF NOT EXISTS idx_sqs_messages_visible ON queen.sqs_messages (queue_id, blocked, visible_at, first_offset);
 CREATE INDEX IF NOT EXISTS idx_sqs_messages_attempt ON queen.sqs_messages (attempt_id) WHERE attempt_id IS NOT NULL;
 
--- Changes of the numbers of open and of delayed messages (002_sqs_schema_counts.sql). A row counts from due_at, which is
+-- Changes of the numbers of open and of delayed messages (026_sqs/counts.sql). A row counts from due_at, which is
 -- -infinity except for the end of a delay. Each session writes rows of its own, so that none waits for another.
 CREATE TABLE IF NOT EXISTS queen.sqs_counts (
     queue_id UUID NOT NULL,
@@ -80,7 +80,7 @@ CREATE TABLE IF NOT EXISTS queen.sqs_counts (
     PRIMARY KEY (queue_id, due_at, session)
 ) WITH (fillfactor = 50, autovacuum_vacuum_cost_delay = 0, vacuum_truncate = off);
 
--- What receives have learned about the message groups of a standard queue with a backlog (036_sqs_fairness.sql).
+-- What receives have learned about the message groups of a standard queue with a backlog (026_sqs/fairness.sql).
 CREATE TABLE IF NOT EXISTS queen.sqs_fairness (
     queue_id   UUID PRIMARY KEY,
     -- The partitions of the noisy groups, in the order of delivery. Before quiet_from, only they have visible messages.

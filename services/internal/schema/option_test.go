@@ -36,7 +36,7 @@ func withExampleOption(t *testing.T) fstest.MapFS {
 	insertBefore("tables/01_queues.sql", "    priority ", "example_size INTEGER DEFAULT 7,")
 	insertBefore(fmt.Sprintf("migrations/%03d/tables.sql", schema.Generation), "-- Generation",
 		"ALTER TABLE IF EXISTS queen.queues ADD COLUMN IF NOT EXISTS example_size INTEGER DEFAULT 7;")
-	insertBefore("procedures/012_configure.sql", "('priority',", "('exampleSize', 'example_size', 'integer', '7', 1, 100),")
+	insertBefore("procedures/012_configure/options.sql", "('priority',", "('exampleSize', 'example_size', 'integer', '7', 1, 100),")
 	return fsys
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 // This file encrypts the errors that consumers report, which can quote a payload, and decrypts them in the results
-// of procedures (001_log_schema_keys_errors.sql).
+// of procedures (033_encryption/errors.sql).
 
 // sealedErrorText stands for an encrypted error. queen.hidden_error_v1 has the same text.
 const sealedErrorText = "(the error is encrypted)"

@@ -6,7 +6,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// SplitPhase says how far a split has come. 034_tenants_split.sql describes the phases.
+// SplitPhase says how far a split has come. 028_tenants/split.sql describes the phases.
 type SplitPhase string
 
 // The phases of the old cell, and then the two of the copy.

@@ -1,5 +1,5 @@
 -- Reading the times of segments, leases and subscriptions after the clock was set back (invariant
--- clock-set-back). 026_clock_repair.sql repairs the other stored times.
+-- clock-set-back). 036_clock_repair.sql repairs the other stored times.
 --
 -- Locks: only those of a SELECT.
 

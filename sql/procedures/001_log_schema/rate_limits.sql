@@ -1,4 +1,4 @@
--- The rate limits of consumer groups: their table, and the arithmetic of the generic cell rate algorithm.
+-- The rate limits of consumer groups: the arithmetic of the generic cell rate algorithm.
 --
 -- The state of a limit is one time, limited_until, from which the next message may be delivered. A delivery adds
 -- 1 / rate to it. It counts only back to where it allows a whole burst, so idle time saves up no more than that.

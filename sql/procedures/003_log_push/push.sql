@@ -1,5 +1,5 @@
 -- Push: log_push_multi_v2, the only function that assigns offsets, and the helpers for its rare cases.
--- 033_push_results.sql has the forms that return JSON.
+-- results.sql has the forms that return JSON.
 --
 -- Locks, in this order (invariant lock-order):
 --   1. Only if something is missing or a partition occurs twice: queue rows FOR KEY SHARE and
@@ -8,7 +8,6 @@
 --      block the key-share lock that creating a cursor takes.
 --   3. The shared advisory locks log_writers_key_v1.
 -- Segments, sidecar rows and rows of log_segment_keys and log_writes are written last, followed by sqs_pushed_v1.
--- A running call finishes with the body that it started with.
 --
 -- The functions pin plan_cache_mode and enable_seqscan. With array arguments PostgreSQL would
 -- always build a custom plan, which costs more than the work, and a generic plan made on small

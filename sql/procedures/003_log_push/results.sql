@@ -1,10 +1,6 @@
--- The forms of log_push_multi_v2 that return JSON. Procedures that pass the result on call them, and so do
--- released services.
+-- The forms of log_push_multi_v2 that return JSON, for procedures that pass the result on.
 --
--- The file is applied late, because a released service keeps its own allocator until then. The new one lets
--- last_write_at lag, for which all its readers must have been replaced (invariant last-write).
---
--- Locks: those listed in 003_log_push.sql.
+-- Locks: those listed in push.sql.
 
 -- Reports whether there are ids, and none is NULL or repeated.
 CREATE OR REPLACE FUNCTION queen.log_distinct_ids_v1(p_ids UUID[])
@@ -150,5 +146,52 @@ BEGIN
         END LOOP;
     END LOOP;
     RETURN to_jsonb(v_out);
+END
+$$;
+
+-- Pushes one segment. If given, p_pid replaces the lookup by name and p_window replaces the queue's
+-- dedup window. p_verified counts only together with p_pid.
+CREATE OR REPLACE FUNCTION queen.log_push_one_v1(
+    p_queue     TEXT,
+    p_partition TEXT,
+    p_msg_count INT,
+    p_hashes    BYTEA,
+    p_verified  BIGINT,
+    p_blob      BYTEA,
+    p_pid       UUID DEFAULT NULL,
+    p_window    INT DEFAULT NULL,
+    p_tenant    UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_pid UUID := p_pid;
+BEGIN
+    IF p_msg_count IS NULL OR p_msg_count < 1
+       OR octet_length(p_hashes) IS DISTINCT FROM 16 * p_msg_count::BIGINT THEN
+        RAISE EXCEPTION 'QPUSH bad segment: % messages, % bytes of hashes', p_msg_count, octet_length(p_hashes)
+            USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+
+    FOR v_try IN 1..2 LOOP
+        EXIT WHEN v_pid IS NOT NULL;
+        IF v_try = 2 THEN
+            PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], ARRAY[p_partition]);
+        END IF;
+        SELECT p.id INTO v_pid
+        FROM queen.queues AS q
+        JOIN queen.log_partitions AS p ON p.queue_id = q.id
+        WHERE q.tenant_id = p_tenant AND q.name = p_queue AND p.name = p_partition;
+    END LOOP;
+    IF v_pid IS NULL THEN
+        -- With valid names, only a concurrent deletion can cause this.
+        RAISE EXCEPTION 'QPUSH unknown queue/partition: % / %', p_queue, p_partition
+            USING ERRCODE = CASE WHEN p_queue <> '' AND p_partition IS NOT NULL AND p_tenant IS NOT NULL
+                THEN 'serialization_failure' ELSE 'invalid_parameter_value' END;
+    END IF;
+
+    RETURN queen.log_push_lanes_v1(ARRAY[v_pid], ARRAY[p_msg_count], ARRAY[p_hashes], ARRAY[p_verified],
+        ARRAY[p_blob], ARRAY[p_window], ARRAY[p_pid], ARRAY[2147483647]) -> 0;
 END
 $$;

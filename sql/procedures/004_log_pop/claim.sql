@@ -4,9 +4,9 @@
 -- must stop taking such a cursor or queue for an ordinary one.
 --
 -- PostgreSQL prepares every expression of a statement for each call, but a branch of PL/pgSQL only when
--- it is taken. Rare rules are therefore in 004_log_pop_candidates.sql, and an ordinary claim never calls them.
+-- it is taken. Rare rules are therefore in candidates.sql, and an ordinary claim never calls them.
 --
--- Acks end leases and log_renew_lanes_v1 extends them (005). log_undo_auto_ack_v1 (010) turns an
+-- Acks end leases and log_renew_lanes_v1 extends them. log_undo_auto_ack_v1 turns an
 -- autoAck claim that could not be delivered into a lease.
 --
 -- Locks: log_consumers rows FOR UPDATE SKIP LOCKED in the order of the candidates, and the locks of

@@ -3,7 +3,7 @@
 -- does not count. All state is keyed by offset, so acks need not reset it.
 --
 -- Locks: the caller holds the cursor. The claim updates it a second time, so the partition row is taken
--- FOR KEY SHARE SKIP LOCKED (see 005_log_ack.sql).
+-- FOR KEY SHARE SKIP LOCKED (see 005_log_ack/ack.sql).
 
 -- Reports whether a claim must call log_check_deliveries_v1 for a cursor that it has locked. Any lease
 -- on such a cursor has expired. The body is a single expression, so that the planner inlines it.

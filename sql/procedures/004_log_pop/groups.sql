@@ -5,7 +5,7 @@
 -- A pop in the mode 'registered' never starts a subscription, so it cannot bring back a group that was
 -- deleted a moment ago. Only consumers inside a broker use that mode.
 --
--- Locks: the queue row FOR KEY SHARE SKIP LOCKED, the locks of 004_log_pop_advisory_locks.sql, then
+-- Locks: the queue row FOR KEY SHARE SKIP LOCKED, the locks of advisory_locks.sql, then
 -- partition rows FOR KEY SHARE SKIP LOCKED, ascending by id. Only log_seed_next_v1, which is not a pop,
 -- waits for advisory locks. Existing cursors are filtered out before every insert, because ON CONFLICT
 -- would wait for a transaction that is updating them.

@@ -1,7 +1,7 @@
 -- What a broker asks on behalf of all its waiting pops. The cost follows what has changed, and not the number of
 -- groups that wait (invariant lost-hints).
 --
--- Locks: only those of a SELECT.
+-- Locks: only those of a SELECT. The trigger function inserts a row of log_writes.
 
 -- Records that a queue's delay has changed, or that a group was moved, paused or deleted. That is rare, so the record is
 -- a row of log_writes without partitions, after which brokers check all their groups.

@@ -1,19 +1,5 @@
 -- Pop: claiming batches of messages for a consumer group. This file has the shared helpers.
 --
---   004_log_pop_advisory_locks   the locks under which cursors are created
---   004_log_pop_candidates       when a cursor can be claimed, and the rare rules of a claim
---   004_log_pop_claim            the claim rule, which writes the lease of every pop
---   004_log_pop_claim_skipped    why a claim skipped a partition
---   004_log_pop_conflation       groups that get only the newest message of a partition
---   004_log_pop_deliveries       maxDeliveries: expired leases and messages that are given up
---   004_log_pop_groups           subscriptions and first cursors
---   004_log_pop_holds            what searches need to leave held partitions out
---   004_log_pop_hotlist          reads that maintain the broker's hot list
---   004_log_pop_list             pops of partitions that the broker names
---   004_log_pop_partition        the pop of one partition, and the response format
---   004_log_pop_probes           cheap checks for waiting pops
---   004_log_pop_wildcard         pops over a queue or over labels
---
 -- Locks: a pop never waits for another transaction, so it may visit partitions in any order.
 --
 --   log_consumers rows           FOR UPDATE SKIP LOCKED
@@ -25,7 +11,7 @@
 --
 -- There are two exceptions. Creating a queue or a partition waits, holding no cursor, for a push that
 -- creates the same one. A pop that follows an ack in one transaction may wait for the cleanup
--- (see 005_log_ack.sql).
+-- (see 005_log_ack/ack.sql).
 -- A pop that is empty because it skipped a lock reports that (log_pop_outlook_v1), and the broker
 -- retries it in a new transaction.
 --

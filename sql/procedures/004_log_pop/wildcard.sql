@@ -11,7 +11,7 @@
 -- gets one that starts at the epoch. Locked rows, and new rows beyond the transaction's limit on
 -- advisory locks, are left to the next scan.
 --
--- A held partition counts as pending. The second watermark passes it (see 004_log_pop_holds.sql), and
+-- A held partition counts as pending. The second watermark passes it (see holds.sql), and
 -- is valid for twice the interval between these scans.
 --
 -- The rows are locked before the check. A seek takes the same locks, so either this check sees the

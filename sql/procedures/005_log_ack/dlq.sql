@@ -4,7 +4,7 @@
 
 -- Stores a dead letter and moves the cursor to its message. The lease, a wait and a halt end, and the
 -- next message starts with fresh budgets. The payload may be an envelope under the key p_key_id. In that case
--- p_error is not stored, but its envelope p_sealed_error, with the p_error_cause that the broker has computed (010_dlq_causes.sql).
+-- p_error is not stored, but its envelope p_sealed_error, with the p_error_cause that the broker has computed (029_dead_letters/causes.sql).
 --
 -- p_cause is NULL if an ack asked for the dead letter. A repeated call then finds the lease gone or, if
 -- no worker is given, the cursor past the message. The other causes need no lease. They take effect only

@@ -3,7 +3,7 @@
 --
 -- Locks: log_consumers rows FOR UPDATE SKIP LOCKED, so their order does not matter (invariant
 -- no-head-of-line-blocking). No cursor may occur twice in a call, because its second update would lock
--- the partition row (see 005_log_ack.sql).
+-- the partition row (see ack.sql).
 
 -- Reports whether log_ack_seek_v2 may have to search a long sidecar, because an id is not near the cursor.
 CREATE OR REPLACE FUNCTION queen.log_ack_searches_far_v1(p_pid UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA[])

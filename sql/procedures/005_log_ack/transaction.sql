@@ -1,8 +1,8 @@
 -- Pushes, acks, key operations and timer operations in one transaction.
 --
--- Locks, in this order: queen.kv rows, queen.log_timers rows (024 and 025 give their order), queue rows
+-- Locks, in this order: queen.kv rows, queen.log_timers rows (024_kv and 025_timers give their order), queue rows
 -- and provisioning inserts, log_partitions rows FOR NO KEY UPDATE ascending by id, then log_consumers
--- rows as in 005_log_ack.sql. Acknowledged ids are searched for before any lock is taken.
+-- rows as in ack.sql. Acknowledged ids are searched for before any lock is taken.
 
 -- Converts one ack of a transaction into the arguments of log_ack_by_hash_v3. The query does not sort,
 -- so the arrays keep the order of the items.

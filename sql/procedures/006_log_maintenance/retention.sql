@@ -1,6 +1,6 @@
 -- Retention, eviction and the sidecar purge. Each step deletes a bounded amount from one partition
 -- and commits on its own. The caller decides the policy by passing cutoffs, and a NULL cutoff
--- disables its rule. 006_log_maintenance_shared.sql applies the same rules to many partitions at once.
+-- disables its rule. shared.sql applies the same rules to many partitions at once.
 --
 -- log_partitions.oldest_live_at and oldest_txn_at (the age watermarks) are created_at of the first
 -- segment and the first sidecar row. A push sets them when it writes to an empty partition and a

@@ -1,6 +1,6 @@
 -- Shared steps of retention, eviction and the sidecar purge. One transaction deletes all due rows of
 -- many shallow partitions of a queue, because a step for each costs far more than its few rows. The
--- rules are those of 006_log_maintenance.sql, and a test compares the two on random partitions.
+-- rules are those of retention.sql, and a test compares the two on random partitions.
 --
 -- A partition is either finished or left unchanged. The results name the exceptions:
 --   r_kept   finished, but nothing could be deleted

@@ -10,7 +10,7 @@
 --   7. The group's subscription rows, then its webhook.
 --   8. The empty-scan watermark. It comes last, so that a concurrent empty scan finishes first
 --      and its watermark is then deleted.
--- The group __sqs__ adds the locks of 002_sqs_schema_log.sql.
+-- The group __sqs__ adds the locks of 026_sqs/log.sql.
 -- The broker works in steps of a few thousand partitions, one transaction each, so a failure can
 -- leave some partitions changed and others not.
 

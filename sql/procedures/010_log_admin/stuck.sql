@@ -1,6 +1,6 @@
 -- The list of a group's stuck partitions, and the skipping of the message that holds one up.
 --
--- Locks: the list takes only those of a SELECT. A skip takes those of 010_log_admin.sql, in its order.
+-- Locks: the list takes only those of a SELECT. A skip takes those of groups.sql, in its order.
 
 -- Returns the offset that a skip would dead-letter, or NULL if nothing is pending. That is the head,
 -- except that a conflating group with no failure and no lease gets the newest visible message next.

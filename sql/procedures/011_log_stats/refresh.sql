@@ -1,5 +1,5 @@
 -- The statistics refresh, which reads all partitions page by page and writes the queue rows of
--- queen.stats. The rollups follow in 018_stats.sql.
+-- queen.stats. The rollups follow in 018_stats/rollups.sql.
 --
 -- Locks: the refresh reads without locks, then writes rows of queen.stats by ascending queue id. It
 -- never waits for a queue. SKIP LOCKED passes over the statistics row of a queue that is being

@@ -1,6 +1,6 @@
 -- Queue configuration: the table of queue options, and the functions that read and write them.
 --
--- To add an option, add its column to queen.queues (schema.sql), a row to
+-- To add an option, add its column to queen.queues and to the current migration, a row to
 -- queue_option_table_v1 below, and an entry to services/internal/wire/queue_options.yaml. No function needs a new version.
 --
 -- Locks: configuring locks one queue row FOR NO KEY UPDATE, which does not block pushes

@@ -1,6 +1,5 @@
 -- Analytics for the management API: time series per queue, the workload by label, and dead letter
--- signatures. Functions that read the metrics tables are PL/pgSQL, because those tables are created
--- later, by 019_worker_metrics.sql.
+-- signatures.
 --
 -- Locks: only those of a SELECT.
 

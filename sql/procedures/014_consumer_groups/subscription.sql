@@ -1,4 +1,4 @@
--- Consumer groups: changing the subscription time. Seeks and deletions are in 010_log_admin.sql.
+-- Consumer groups: changing the subscription time. Seeks and deletions are in 010_log_admin/groups.sql.
 --
 -- Locks: cursors FOR UPDATE SKIP LOCKED, the subscriptions by ascending id, then the watermarks by ascending queue id.
 

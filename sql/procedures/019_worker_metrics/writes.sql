@@ -1,42 +1,12 @@
--- The metrics tables and the functions that write and purge them: one row per replica and flush,
--- one row per queue and minute, and partition events. They are read by 019_worker_metrics_reads.sql
--- and 013_analytics.sql.
+-- Writing and purging the metrics: one row per replica and flush,
+-- one row per queue and minute, and partition events. They are read by reads.sql
+-- and 013_analytics/metrics.sql.
 --
 -- Locks, in this order: queue rows FOR KEY SHARE by ascending id in one statement; rows of
 -- queue_lag_metrics, then of queue_parked_replica, each by ascending key; the single row of
 -- worker_metrics_summary. Concurrent flushes therefore cannot deadlock. A flush waits for a queue
 -- that is being deleted and then skips it. The purge skips locked rows, because a queue's cascade
--- deletes them in no fixed order. The trigger functions on log_partitions only insert new rows.
-
--- The trigger functions that 020_log_partition_counters.sql attaches. They run per statement, so
--- creating many partitions of a queue writes one row.
-CREATE OR REPLACE FUNCTION queen.count_partitions_created_v1()
-RETURNS TRIGGER
-LANGUAGE plpgsql
-AS $$
-BEGIN
-    INSERT INTO queen.partition_events (bucket_time, queue_id, created, deleted)
-    SELECT date_trunc('minute', now()), n.queue_id, count(*), 0
-    FROM created AS n
-    GROUP BY n.queue_id;
-    RETURN NULL;
-END
-$$;
-
-CREATE OR REPLACE FUNCTION queen.count_partitions_deleted_v1()
-RETURNS TRIGGER
-LANGUAGE plpgsql
-AS $$
-BEGIN
-    INSERT INTO queen.partition_events (bucket_time, queue_id, created, deleted)
-    SELECT date_trunc('minute', now()), o.queue_id, 0, count(*)
-    FROM deleted AS o
-    GROUP BY o.queue_id;
-    RETURN NULL;
-EXCEPTION WHEN disk_full THEN
-    RETURN NULL; -- invariant deleting-needs-no-space
-END
-$$;
+-- deletes them in no fixed order.
 
 -- Adds new rows of worker_metrics to the totals.
 CREATE OR REPLACE FUNCTION queen.fold_worker_metrics_v1()

@@ -1,7 +1,7 @@
 -- What the server says about itself: statistics that a provider may withhold, settings that endanger
 -- messages, and whether its disk is full.
 --
--- Locks: only those of a SELECT.
+-- Locks: only those of a SELECT. That of await_standby_v1 conflicts with no other call.
 
 -- Runs a query of one value, and returns NULL if it fails. Hosted services remove statistics functions and
 -- views, revoke them or make them raise errors, each with another SQLSTATE. A cancellation is still raised.
@@ -106,4 +106,20 @@ AS $$
             ORDER BY s.setrole DESC, s.setdatabase DESC
             LIMIT 1), (SELECT g.reset_val FROM pg_catalog.pg_settings AS g WHERE g.name = 'synchronous_commit'))
         END IN ('local', 'off', 'false', 'no', '0')
+$$;
+
+-- Makes a transaction that changes no data wait for the synchronous standbys (invariant
+-- confirmed-commits).
+
+-- The log is replicated in order. Once the calling transaction has committed, the standbys therefore
+-- have everything that was visible before.
+CREATE OR REPLACE FUNCTION queen.await_standby_v1()
+RETURNS VOID
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    IF current_setting('synchronous_standby_names') <> '' THEN
+        PERFORM setval('queen.commit_check', 1);
+    END IF;
+END
 $$;

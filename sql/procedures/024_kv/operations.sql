@@ -5,7 +5,41 @@
 -- statement that found no row. The version in a rejection is therefore the one that won. A
 -- successful write, the usual case, takes one statement.
 --
--- Locks: the rows of the keys written. Callers keep the key order that 024_kv.sql describes.
+-- Locks: the rows of the keys written. Callers keep the key order that requests.sql describes.
+
+-- The following helpers accept every input. Their parameters are unnamed, because their signatures
+-- are checked as lists of types.
+
+-- (expiry, now): reports whether a row is visible to readers. A row is expired from the exact
+-- instant of its expiry.
+CREATE OR REPLACE FUNCTION queen.kv_live_v1(TIMESTAMPTZ, TIMESTAMPTZ)
+RETURNS BOOLEAN
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT $1 IS NULL OR ($1 > $2) IS TRUE
+$$;
+
+-- (value, expiry, now): returns the value of a live counter, or 0 for anything else.
+CREATE OR REPLACE FUNCTION queen.kv_num_v1(JSONB, TIMESTAMPTZ, TIMESTAMPTZ)
+RETURNS NUMERIC
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT CASE WHEN ($2 IS NULL OR ($2 > $3) IS TRUE) AND jsonb_typeof($1) = 'number' THEN $1::NUMERIC ELSE 0 END
+$$;
+
+-- (prefix): returns the exclusive upper bound, in byte order, of the strings that start with the
+-- prefix, or NULL if there is none. U+10FFFF has no successor and is dropped; the successor of
+-- U+D7FF is U+E000. The body is one expression so that it is inlined.
+CREATE OR REPLACE FUNCTION queen.kv_prefix_end_v1(TEXT)
+RETURNS TEXT
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT CASE WHEN rtrim($1, chr(1114111)) <> '' THEN
+        left(rtrim($1, chr(1114111)), -1)
+            || CASE ascii(right(rtrim($1, chr(1114111)), 1))
+                WHEN 55295 THEN chr(57344) ELSE chr(ascii(right(rtrim($1, chr(1114111)), 1)) + 1) END
+        END
+$$;
 
 -- Returns the result of a write that was not applied, or raises an error if the write is required.
 -- The error detail is JSON rather than JSONB so that the value, which truncation may cut, comes

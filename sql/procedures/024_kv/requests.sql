@@ -2,7 +2,10 @@
 -- listings. Everything is validated before the first write. There is no savepoint, so an error
 -- aborts the call and any enclosing transaction.
 --
--- Locks: rows of queen.kv in the key order that 024_kv.sql describes.
+-- Locks, for the whole subject: rows of queen.kv in ascending byte order of (namespace, key)
+-- within one tenant. A call writes each key at most once, so the order is total. These locks come
+-- first in a transaction: no row of queen.kv may be locked while a timer or log row is held
+-- (invariant lock-order).
 
 -- The general path of kv_apply_v1. Writes run in key order, and adjacent ones share a statement
 -- where possible. Keys that are only read are fetched in one statement; keys that are also written

@@ -11,7 +11,7 @@
 -- was vacuumed empty.
 --
 -- Locks, in this order: rows of queen.log_timers in ascending byte order of (tenant_id, queue,
--- log_timer_lock_place_v1); then, for firing and dead-lettering, the locks of a push (003_log_push.sql).
+-- log_timer_lock_place_v1); then, for firing and dead-lettering, the locks of a push (003_log_push/push.sql).
 -- No timer row is locked after a row of the log. Firing uses SKIP LOCKED on timer rows, so it
 -- cannot deadlock on them.
 

@@ -1,6 +1,5 @@
--- Schedules, which send a message at every instant of a cron expression or an interval: the table,
--- writing and reading. Firing is in 025_log_timers_schedules_fire.sql. Schedules have a table of
--- their own, so sweepers of generation 5 never take one for a timer.
+-- Schedules, which send a message at every instant of a cron expression or an interval: writing and reading.
+-- Firing is in schedules_fire.sql.
 --
 -- Locks: one row of queen.log_schedules, and nothing after it.
 

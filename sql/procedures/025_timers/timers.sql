@@ -1,5 +1,5 @@
--- Timers, which are messages that are delivered later: the table, scheduling and cancelling, and
--- the read functions. Delivery starts in 025_log_timers_sweeper.sql.
+-- Timers, which are messages that are delivered later: scheduling, cancelling and reading.
+-- Delivery starts in claim.sql.
 --
 -- Only the database clock is used. The p_now parameters exist for tests, and NULL means the start
 -- of the transaction.

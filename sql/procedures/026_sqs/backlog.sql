@@ -1,4 +1,4 @@
--- The backlog of SQS queues, for the listings and statistics of later files. The cursor of __sqs__ shows neither
+-- The backlog of SQS queues, for listings and statistics. The cursor of __sqs__ shows neither
 -- the messages that were deleted behind an open one nor those in flight, so these functions count the open messages.
 -- The lag is the longest time for which a message has been visible: one in flight or delayed waits for no consumer.
 --

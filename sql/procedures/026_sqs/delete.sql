@@ -7,7 +7,7 @@
 --
 -- r_ready says that a message has become receivable. Requests share a call, so it waits only briefly for a lock.
 --
--- Locks: cursors, then open messages, which a delete takes by partition id (002_sqs_schema_log.sql).
+-- Locks: cursors, then open messages, which a delete takes by partition id (log.sql).
 
 -- Deletes messages. One that is gone counts as deleted. In a standard queue, any handle of a message will do.
 CREATE OR REPLACE FUNCTION queen.sqs_delete_v1(

@@ -1,7 +1,7 @@
 -- Sending to an SQS queue. A call stores one segment in each of some distinct partitions: p_partitions to p_blobs have
 -- one element per segment, and the later arrays one per message, in the order of the segments.
 --
--- Locks: the queue row FOR KEY SHARE if a partition is missing or a message group, those of 003_log_push.sql, then rows of sqs_dedup by key.
+-- Locks: the queue row FOR KEY SHARE if a partition is missing or a message group, those of 003_log_push/push.sql, then rows of sqs_dedup by key.
 
 -- Returns the ids of partitions, and NULL for those that a push will create. It then locks the queue, so that the push
 -- cannot create a deleted queue again.

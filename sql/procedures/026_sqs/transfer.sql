@@ -4,7 +4,7 @@
 -- Locks of a move: the target's queue row, log_hold_queues_v1 and the target's partitions, the source's cursors and open messages, the remaining locks of
 -- a push, and the task. The other functions lock only tasks and the row of sqs_queues.
 
--- Deletes messages from one queue and stores their copies in another. The arrays are as in 036_sqs_send.sql and 036_sqs_delete.sql.
+-- Deletes messages from one queue and stores their copies in another. The arrays are as in send.sql and delete.sql.
 -- If a message has changed since it was hidden, nothing is moved, and r_changed lists the positions of those messages.
 -- Without p_task the copies are dead letters, which keep their receive count. Copies from a queue that encrypts must be encrypted.
 -- What a task moves back is for SQS consumers alone, because the native groups of that queue have had it.

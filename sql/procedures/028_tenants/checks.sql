@@ -1,5 +1,5 @@
 -- Suspended tenants, and the checks that keep every procedure from writing for them (invariant suspended-tenants).
--- 034_tenants.sql suspends and resumes.
+-- suspension.sql suspends and resumes.
 --
 -- Locks: the shared advisory locks (737003, 0) and (737004, hash of the tenant). Nobody takes them exclusively, so they
 -- never wait and have no place in the lock order. They only show in pg_locks for which transactions a suspension must wait.

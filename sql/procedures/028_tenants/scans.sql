@@ -3,7 +3,7 @@
 -- Sweepers read log_timers, log_schedules, log_staged_delayed and log_staged from the oldest row on, and the rows of
 -- suspended tenants accumulate there. So that a poll does not read them again and again, each shard has a start: a position
 -- before which no active tenant has a row. A position is a due time in milliseconds, or the id of a staged row.
--- 003_log_push_staged_advance.sql advances the starts. Without rows in the two tables below, scans read everything.
+-- scans_advance.sql advances the starts. Without rows in scan_starts, scans read everything.
 --
 -- Locks: only those of a SELECT.
 

@@ -1,8 +1,8 @@
--- Advancing the starts of the sweepers' scans past the rows of suspended tenants (001_tenant_suspension_scans.sql).
+-- Advancing the starts of the sweepers' scans past the rows of suspended tenants (scans.sql).
 --
 -- A start must not pass a row that is not committed yet. A step therefore notes a position and the transactions that are
 -- writing to the table, and goes up to that position only after they have ended. A later transaction gets higher ids, and
--- adds a rewind if it writes a due time that is over a second old (025_log_timers_sweeper_suspended.sql).
+-- adds a rewind if it writes a due time that is over a second old (scans_rewind.sql).
 --
 -- Locks: the advisory lock (737005, 0), which is only tried. Only its holder changes scan_starts or deletes rewinds.
 

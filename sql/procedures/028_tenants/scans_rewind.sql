@@ -1,5 +1,5 @@
--- The triggers that hand rows to the sweepers: those of a resumed tenant, and those that are written before the start
--- of a scan (001_tenant_suspension_scans.sql).
+-- The trigger functions that hand rows to the sweepers: those of a resumed tenant, and those that are written before the start
+-- of a scan (scans.sql).
 --
 -- Locks: rows of queen.log_timers, with SKIP LOCKED.
 

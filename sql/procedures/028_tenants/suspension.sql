@@ -1,5 +1,6 @@
 -- Suspending and resuming tenants (invariant suspended-tenants). A suspension takes two transactions:
 -- tenants_suspend_v1 stops new writes, and tenants_await_writers_v1 waits for those that had begun.
+-- tenants_complete_suspensions_v1 does the second for a caller that has crashed or stopped waiting.
 --
 -- Locks: the row 'suspensions' of system_state, then rows of suspended_tenants by tenant. No writer waits for them.
 
@@ -125,4 +126,34 @@ BEGIN
     PERFORM queen.tenants_resume_v1(ARRAY[p_tenant]);
     RETURN NULL;
 END
+$$;
+
+-- Waits up to p_wait_ms for the writers of all tenants in the state 'suspending'. It leaves out a tenant with an open
+-- transaction of an application, which would delay the others.
+CREATE OR REPLACE FUNCTION queen.tenants_complete_suspensions_v1(p_wait_ms INT)
+RETURNS VOID
+LANGUAGE sql
+AS $$
+    SELECT queen.tenants_await_writers_v1(ARRAY(
+        SELECT s.tenant_id FROM queen.suspended_tenants AS s
+        WHERE s.state = 'suspending' AND uuid_hash(s.tenant_id)::OID NOT IN (
+            SELECT l.objid FROM pg_catalog.pg_locks AS l JOIN pg_catalog.pg_database AS d ON d.oid = l.database
+            WHERE l.locktype = 'advisory' AND l.objsubid = 2 AND l.classid = 737004 AND d.datname = current_database())), p_wait_ms)
+$$;
+
+-- Returns why p_tenant is suspended, if it is, and the suspensions that an operator still has to finish: those of
+-- a split, and the others that have not waited for their writers.
+CREATE OR REPLACE FUNCTION queen.suspension_summary_v1(p_tenant UUID)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT jsonb_build_object('cause', (SELECT s.cause FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenant))
+        || COALESCE(jsonb_object_agg(u.kind, jsonb_build_object('tenants', u.tenants, 'ageMs', u.age_ms)), '{}')
+    FROM (
+        SELECT CASE WHEN s.cause = 'split' THEN s.cause ELSE s.state END AS kind, count(*) AS tenants,
+               (extract(EPOCH FROM now() - min(s.suspended_at)) * 1000)::BIGINT AS age_ms
+        FROM queen.suspended_tenants AS s
+        WHERE s.cause = 'split' OR s.state = 'suspending'
+        GROUP BY 1
+    ) AS u
 $$;

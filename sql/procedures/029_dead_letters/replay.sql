@@ -68,7 +68,7 @@ BEGIN
 END
 $$;
 
--- Restricts the segment that this transaction has just pushed to a partition to one group (001_log_schema_only_group.sql).
+-- Restricts the segment that this transaction has just pushed to a partition to one group (001_log_schema/replays.sql).
 -- Doing that afterwards costs other pushes nothing. The row is replaced, because services may not update segments.
 CREATE OR REPLACE FUNCTION queen.log_restrict_segment_v1(p_pid UUID, p_count INT, p_group TEXT)
 RETURNS VOID

@@ -1,6 +1,9 @@
--- Storing the delayed items of a push. They wait with the delayed messages of queen.send.
+-- Delayed messages: storing the delayed items of a push, which wait with those of queen.send, and promoting the due ones to
+-- staged messages.
 --
--- Locks: those of creating a missing queue (002_provision.sql), and of an INSERT into log_staged_delayed.
+-- Locks: a push takes those of creating a missing queue (002_provision.sql), and of an INSERT into log_staged_delayed.
+-- A promotion takes rows of log_staged_delayed in the order of their due times, then those of a discard
+-- (discard.sql). None of its waits exceeds 100 ms.
 
 -- Stages one message for each position of the arrays. It is due after p_delays_ms, or at p_times if that is 0.
 -- All delays count from one instant, so that equal ones keep the order of the request. With p_sealed, a
@@ -95,5 +98,41 @@ BEGIN
     )
     SELECT c.place::INT - 1, CASE WHEN c.off IS NOT NULL THEN v_pids[c.part] END, c.off, c.original
     FROM checked AS c WHERE c.off IS NOT NULL OR c.original IS NOT NULL;
+END
+$$;
+
+-- Transfers due rows from log_staged_delayed to log_staged in the order of their due times, and returns
+-- their number. It takes at most p_max_rows, and stops once their payloads reach p_max_bytes. These limits are
+-- shared among tenants and queues (choice.sql).
+--
+-- It also discards rows of a deleted queue and counts them, so that sweepers of every generation do that.
+--
+-- It waits for locked rows. If it skipped them, a second sweeper could give later rows lower ids.
+CREATE OR REPLACE FUNCTION queen.log_staged_promote_v1(p_max_rows INT, p_max_bytes INT)
+RETURNS INT
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+SET lock_timeout = '100ms'
+AS $$
+DECLARE
+    v_rows TID[];
+BEGIN
+    PERFORM queen.register_writer_v1();
+    v_rows := queen.log_delayed_choose_v1(p_max_rows, p_max_bytes);
+    -- Sorting by an expression keeps the planner from reading the whole primary key for its order.
+    v_rows := ARRAY(
+        SELECT d.ctid FROM queen.log_staged_delayed AS d WHERE d.ctid = ANY (v_rows) ORDER BY d.deliver_at + INTERVAL '0', d.id FOR UPDATE);
+
+    WITH due AS (DELETE FROM queen.log_staged_delayed AS d WHERE d.ctid = ANY (v_rows) RETURNING d.*)
+    INSERT INTO queen.log_staged (created_at, shard, tenant_id, message_id, queue, "partition", txn, payload, headers, sent_in,
+        producer_sub, key_id, report_duplicate)
+    SELECT d.deliver_at, queen.log_staged_shard_v1(d.queue, d."partition"), d.tenant_id, d.message_id, d.queue, d."partition",
+           d.txn, d.payload, d.headers, d.sent_in, d.producer_sub, d.key_id, d.report_duplicate
+    FROM due AS d
+    ORDER BY d.deliver_at, d.id;
+    RETURN cardinality(v_rows) + queen.log_staged_discard_v1(NULL, NULL, p_max_rows);
 END
 $$;

@@ -7,8 +7,16 @@
 -- first rows of a partition in one snapshot may always be stored next.
 --
 -- Locks, in this order: rows of log_staged_shards; rows of log_staged; the locks of a push
--- (003_log_push.sql). The first two use SKIP LOCKED. No wait exceeds 100 ms, because one loop of a
+-- (003_log_push/push.sql). The first two use SKIP LOCKED. No wait exceeds 100 ms, because one loop of a
 -- sweeper serves all partitions.
+
+-- Returns the shard of a partition. All rows of a partition have the same one.
+CREATE OR REPLACE FUNCTION queen.log_staged_shard_v1(p_queue TEXT, p_partition TEXT)
+RETURNS SMALLINT
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT (hashtextextended(p_partition COLLATE "C", hashtextextended(p_queue COLLATE "C", 0)) & 63)::SMALLINT
+$$;
 
 -- Stores one segment in each of the given partitions, which must be distinct, and deletes the staged
 -- rows that it was made from. p_rows, p_ids and p_seg_of (1-based segment position) list those rows,

@@ -1,4 +1,4 @@
--- What a sweeper reads before it moves staged messages (003_log_push_staged.sql).
+-- What a sweeper reads before it moves staged messages (move.sql).
 --
 -- Locks: only those of a SELECT.
 
@@ -59,7 +59,7 @@ $$;
 
 -- Returns the first rows of partitions in the given shards, shard after shard and in order within each. It
 -- stops after p_max_rows, or once their sizes reach p_max_bytes, and then shares these limits among tenants
--- and queues (003_log_push_staged_choice.sql). Every call starts at the front, because a transaction that
+-- and queues (choice.sql). Every call starts at the front, because a transaction that
 -- commits late has low ids.
 --
 -- The rows of the partitions in the p_skip arrays are left out. A NULL partition stands for a whole queue.

@@ -1,7 +1,6 @@
 -- The roles that may call queen.send and queen.ack, and how a copy of the database finds them again.
--- 033_application_grant.sql adds them, and 003_application_grants.sql removes them.
 --
--- Locks: only those of a SELECT.
+-- Locks: application_bind_v1 takes SHARE ROW EXCLUSIVE on application_roles.
 
 -- Identifies this table among its copies. A physical copy, which has the same roles, gives the same result.
 CREATE OR REPLACE FUNCTION queen.application_origin_v1()
@@ -83,7 +82,7 @@ BEGIN
 END
 $$;
 
--- Lists, for GRANT and REVOKE, the functions that an application needs. An upgrade has not yet created all of them.
+-- Lists, for GRANT and REVOKE, the functions that an application needs.
 CREATE OR REPLACE FUNCTION queen.application_functions_v1()
 RETURNS TEXT
 LANGUAGE sql STABLE

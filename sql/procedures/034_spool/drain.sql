@@ -3,7 +3,7 @@
 --
 -- Locks: spool_drain_v1 locks the row of its file and then takes the locks of log_push_multi_v1.
 -- spool_check_fences_v1 takes shared advisory locks in ascending order, before those of a push, and
--- spool_revoke_fence_v1 takes one of them exclusively while it holds no other.
+-- spool_revoke_fence_v1 takes one of them exclusively while it holds no other. The purge of fences skips locked rows.
 
 -- Raises an error if one of the fences, which must ascend, was revoked. Otherwise they cannot be revoked
 -- until the transaction ends.
@@ -158,4 +158,22 @@ AS $$
         WHERE p.queue_id = q.id AND p.name = u.partition AND q.dedup_window_seconds > 0), 0) ORDER BY u.ord)
     FROM unnest(p_tenants, p_queues, p_partitions) WITH ORDINALITY AS u (tenant, queue, partition, ord)
     LEFT JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
+$$;
+
+-- Returns the id under which the deletion of a queue is recorded. A push from before that time may have been stored,
+-- although nothing of it is left.
+CREATE OR REPLACE FUNCTION queen.log_deletion_fence_v1(p_tenant UUID, p_queue TEXT)
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT hashtextextended(p_queue, uuid_hash_extended(p_tenant, 0)) | (1::BIGINT << 63)
+$$;
+
+-- Deletes the fences that are older than 30 days.
+CREATE OR REPLACE FUNCTION queen.spool_purge_fences_v1()
+RETURNS VOID
+LANGUAGE sql
+AS $$
+    DELETE FROM queen.spool_fences AS f WHERE f.id IN (
+        SELECT o.id FROM queen.spool_fences AS o WHERE o.revoked_at < now() - INTERVAL '30 days' FOR UPDATE SKIP LOCKED)
 $$;

@@ -2,7 +2,7 @@
 // standby of its database. docs/cells.md is the operator's guide.
 //
 // The command keeps no state. It reads the phase from the old cell, does the work of that phase, and
-// asks the old cell to advance; sql/procedures/034_tenants_split.sql lists the phases. Three rules keep
+// asks the old cell to advance; sql/procedures/028_tenants/split.sql lists the phases. Three rules keep
 // a tenant from being active on both sides:
 //
 //   - The copy chooses its installation id only if it has replayed the completed suspension.
