@@ -35,9 +35,6 @@ $$;
 --
 -- p_pids is NULL, or has an element for each of p_partitions: its id if the broker knows that, else NULL.
 --
--- Brokers of generation 7 set p_fused for several pops of one group. Those get no report, and are served only for a
--- group that is registered on the queue and does not conflate. A pop that gets nothing is repeated alone.
---
 -- A broker that can conflate passes p_conflated_max, the limit on partitions for a group that conflates.
 -- Nothing is examined for an unregistered group that conflates or asks to, because the wildcard pop must
 -- store the policy first.
@@ -61,7 +58,7 @@ CREATE OR REPLACE FUNCTION queen.log_pop_list_v3(
     p_first_contact  BOOLEAN,
     p_sub_mode       TEXT,
     p_sub_from       TEXT,
-    p_fused          BOOLEAN,
+    p_fused          BOOLEAN, -- unused; generation 8 passes it
     p_conflated_max  INTEGER,
     p_asked          BOOLEAN, -- the request asks for conflation
     p_known_pids     UUID[],
@@ -95,7 +92,7 @@ BEGIN
     INTO v_found
     FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
     IF v_found.conflation IS NOT FALSE THEN
-        IF NOT FOUND OR p_fused THEN
+        IF NOT FOUND THEN
             RETURN;
         ELSIF p_conflated_max IS NOT NULL AND v_found.conflation THEN
             IF p_auto_ack THEN
@@ -127,7 +124,7 @@ BEGIN
     IF p_max_stored > 0 AND v_stored > p_max_stored THEN
         PERFORM queen.log_pop_reject_v1(v_stored);
     END IF;
-    IF NOT p_fused AND (r_pid IS NULL OR v_found.conflation IS NOT FALSE OR (v_found.queue).has_pauses) THEN
+    IF r_pid IS NULL OR v_found.conflation IS NOT FALSE OR (v_found.queue).has_pauses THEN
         r_report := queen.log_pop_report_v1((v_found.queue).id, p_group, p_partitions, p_skip_window[1], v_found.conflation IS NULL, v_conflated,
             CASE WHEN r_pid IS NULL THEN r_ord END, v_served, v_given_up);
         IF (v_found.queue).has_pauses THEN
