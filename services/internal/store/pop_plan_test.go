@@ -112,7 +112,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 		SELECT q.id, 'idle-' || g, 'epoch' FROM queen.queues AS q, generate_series(1, $1::int) AS g`, size)
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group)
 		SELECT id, 'g9' FROM queen.log_partitions ON CONFLICT DO NOTHING`)
-	for _, call := range []string{pops[4].call, shared, fmt.Sprintf(push, "c", "d")} {
+	for _, call := range []string{pops[3].call, shared, fmt.Sprintf(push, "c", "d")} {
 		for _, table := range []string{"log_partitions", "log_consumers"} {
 			require.Less(t, b.rowsRead(session, table, call), int64(20), "%s: rows of %s", call, table)
 		}
