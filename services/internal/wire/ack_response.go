@@ -7,7 +7,8 @@ type AckResult struct {
 	Index         int
 	TransactionID string
 	Success       bool
-	Error         string // "" is rendered as null
+	Error         string  // "" is rendered as null
+	Code          AckCode // set if Success is not
 	LeaseReleased bool
 	DLQ           bool // the message of this item was dead-lettered
 	Noop          bool
@@ -82,7 +83,7 @@ func AppendAckResults(dst []byte, rs []AckResult) []byte {
 			dst = append(dst, `,"detail":`...)
 			dst = appendString(dst, r.Detail)
 		}
-		dst = append(dst, '}')
+		dst = append(appendCode(dst, r.Code), '}')
 	}
 	return append(dst, ']')
 }

@@ -49,5 +49,8 @@ func AppendExtendResult(dst []byte, r ExtendResult) []byte {
 		dst = append(dst, `":`...)
 		dst = appendOptional(dst, r.ExpiresAt)
 	}
+	if r.Renewed == 0 {
+		dst = appendCode(dst, CodeLeaseLost)
+	}
 	return append(dst, '}')
 }

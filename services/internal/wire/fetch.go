@@ -88,6 +88,11 @@ type FetchRecord struct {
 	Payload       []byte // JSON
 	Headers       []byte // a JSON object, or nil
 	StoredAt      string
+	ID            uuid.UUID
+	TraceID       uuid.UUID
+	HasTrace      bool
+	ProducerSub   string
+	ReplayOf      *Original
 }
 
 // FetchResult is one entry in the response of a fetch.
@@ -111,7 +116,15 @@ func AppendFetchRecord(dst []byte, first bool, r *FetchRecord) []byte {
 	if len(r.Headers) > 0 {
 		dst = append(append(dst, `,"headers":`...), r.Headers...)
 	}
-	return append(appendString(append(dst, `,"ts":`...), r.StoredAt), '}')
+	dst = appendString(append(dst, `,"ts":`...), r.StoredAt)
+	dst = appendUUID(append(dst, `,"id":`...), r.ID)
+	if r.HasTrace {
+		dst = appendUUID(append(dst, `,"traceId":`...), r.TraceID)
+	}
+	if r.ProducerSub != "" {
+		dst = appendString(append(dst, `,"producerSub":`...), r.ProducerSub)
+	}
+	return append(r.ReplayOf.appendMember(dst), '}')
 }
 
 // AppendFetchResponse appends the response of a fetch. paused reports pop maintenance.

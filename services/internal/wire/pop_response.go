@@ -17,6 +17,9 @@ type PopHeader struct {
 	Conflation        bool // the group conflates on every queue of the pop
 	Conflict          bool // the request asked for another conflation policy than the stored one
 	Autopilot         PopAutopilot
+	Damaged           []PopDamage // claimed partitions that are left out
+	// RateLimited means that the messages count against a rate limit, so that they should be begun at once or handed back.
+	RateLimited bool
 }
 
 // PopAutopilot holds the limits of a pop for which the broker chose at least one. The zero value is
@@ -37,6 +40,22 @@ type PopMessage struct {
 	Data          []byte // JSON, copied into the response unchanged
 	Headers       []byte // a JSON object, or nil
 	ProducerSub   string // "" is rendered as null
+	ReplayOf      *Original
+}
+
+// Original is the message that a replay repeats.
+type Original struct {
+	ID            uuid.UUID `json:"id"`
+	TransactionID string    `json:"transactionId"`
+}
+
+// appendMember appends nothing for a nil Original.
+func (o *Original) appendMember(dst []byte) []byte {
+	if o == nil {
+		return dst
+	}
+	dst = appendUUID(append(dst, `,"replayOf":{"id":`...), o.ID)
+	return append(appendString(append(dst, `,"transactionId":`...), o.TransactionID), '}')
 }
 
 // PopTail holds the fields that consecutive messages usually share.
@@ -89,7 +108,7 @@ func AppendPopMessage(dst []byte, first bool, m *PopMessage, tail []byte) []byte
 	dst = appendHeaders(append(dst, m.Data...), m.Headers)
 	dst = append(dst, `,"producerSub":`...)
 	dst = appendOptional(dst, m.ProducerSub)
-	return append(dst, tail...)
+	return append(m.ReplayOf.appendMember(dst), tail...)
 }
 
 // AppendPopTail renders the trailing members that all messages of a segment share. They make up
@@ -119,9 +138,6 @@ func AppendPopTail(dst []byte, h *PopHeader, t *PopTail) []byte {
 	return append(dst, '}')
 }
 
-// AppendPopEnd ends the response of a pop.
-func AppendPopEnd(dst []byte, h PopHeader) []byte { return AppendPopEndDamaged(dst, h, nil) }
-
 // CodeSegmentCorrupt names the error of a stored segment that cannot be read.
 const CodeSegmentCorrupt = "segment_corrupt"
 
@@ -135,10 +151,9 @@ type PopDamage struct {
 	Offset      int64 // of the first undelivered message in the damaged segment
 }
 
-// AppendPopEndDamaged closes the response of a pop and lists the partitions that it
-// leaves out, if there are any.
-func AppendPopEndDamaged(dst []byte, h PopHeader, damaged []PopDamage) []byte {
-	for i, d := range damaged {
+// AppendPopEnd ends the response of a pop.
+func AppendPopEnd(dst []byte, h PopHeader) []byte {
+	for i, d := range h.Damaged {
 		if i == 0 {
 			dst = append(dst, `],"errors":[`...)
 		} else {
@@ -163,6 +178,9 @@ func AppendPopEndDamaged(dst []byte, h PopHeader, damaged []PopDamage) []byte {
 		dst = strconv.AppendInt(append(dst, `,"autopilot":{"partitions":`...), int64(a.Partitions), 10)
 		dst = strconv.AppendInt(append(dst, `,"batch":`...), int64(a.Batch), 10)
 		dst = append(dst, '}')
+	}
+	if h.RateLimited {
+		dst = append(dst, `,"rateLimited":true`...)
 	}
 	return append(dst, '}')
 }

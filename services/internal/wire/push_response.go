@@ -16,6 +16,13 @@ type PushResult struct {
 	Status        string // queued, duplicate, buffered or failed
 	Error         string // set only if Status is failed
 	Detail        string // explains an error that the database caused
+	Position             // a buffered or delayed message has none yet
+}
+
+// Position is the place of a message in the log. It is unknown if PartitionID is zero.
+type Position struct {
+	PartitionID uuid.UUID
+	Offset      int64
 }
 
 // Statuses of a PushResult.
@@ -27,7 +34,7 @@ const (
 )
 
 // pushResultBytes is the size of one result, not counting its variable strings.
-const pushResultBytes = 140
+const pushResultBytes = 220
 
 // PushResultsSize estimates the size of the response in bytes.
 func PushResultsSize(rs []PushResult) int {
@@ -64,6 +71,10 @@ func AppendPushResults(dst []byte, rs []PushResult) []byte {
 		if r.Detail != "" {
 			dst = append(dst, `,"detail":`...)
 			dst = appendString(dst, r.Detail)
+		}
+		if r.PartitionID != uuid.Nil {
+			dst = strconv.AppendInt(append(dst, `,"offset":`...), r.Offset, 10)
+			dst = appendUUID(append(dst, `,"partitionId":`...), r.PartitionID)
 		}
 		dst = append(dst, '}')
 	}

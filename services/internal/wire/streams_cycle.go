@@ -159,6 +159,7 @@ type CycleResponse struct {
 	Ack         *CycleAckResult `json:"ack_result"`
 	Error       string          `json:"error,omitempty"`
 	Code        string          `json:"code,omitempty"`
+	AckCode     AckCode         `json:"ack_code,omitempty"` // if Code says that the ack was rejected
 }
 
 // SinkResult reports the messages of a cycle for one partition. Its status is StatusDuplicate if none

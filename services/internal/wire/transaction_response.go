@@ -29,6 +29,7 @@ type TxResponse struct {
 	Success       bool
 	Reason, Error string
 	Detail        string  // human-readable text, if Error is a code
+	Code          AckCode // of the ack that has failed the transaction
 	Lost          *TxLost // with ReasonKVPrecondition
 	Results       []TxResult
 	// Riders holds the results of the key and timer operations, rendered by AppendRiderResults.
@@ -79,7 +80,7 @@ func AppendTxResponse(dst []byte, r TxResponse) []byte {
 		dst = append(dst, ',')
 	}
 	dst = append(dst, r.Riders...)
-	return append(dst, "]}"...)
+	return append(appendCode(append(dst, ']'), r.Code), '}')
 }
 
 func appendTxFailure(dst []byte, r *TxResponse) []byte {

@@ -17,7 +17,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
@@ -93,7 +92,7 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 		return doc, err
 	})
 	require.Regexp(t, `"leaseTime": ?77`, string(stored))
-	must(f, func(c *entry.Call) ([]produce.Result, error) {
+	must(f, func(c *entry.Call) ([]wire.PushResult, error) {
 		return f.core.Messages.Push(ctx, c, []wire.PushItem{{Queue: at.Queue, Payload: []byte(`1`), Headers: []byte(`{ "a": "b" }`)}, {Queue: at.Queue, Payload: []byte(`2`)}})
 	})
 	other := *f

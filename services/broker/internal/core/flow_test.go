@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
@@ -90,7 +89,7 @@ func TestDuplicates(t *testing.T) {
 	require.Equal(t, []string{"x", "x"}, ids(e.popped("off")))
 }
 
-func statuses(rs []produce.Result) []string {
+func statuses(rs []wire.PushResult) []string {
 	out := make([]string, len(rs))
 	for i := range rs {
 		out[i] = rs[i].Status
@@ -101,7 +100,7 @@ func statuses(rs []produce.Result) []string {
 func TestOneIDPushedConcurrentlyIsStoredOnce(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
-	all := make([]produce.Result, 8)
+	all := make([]wire.PushResult, 8)
 	var wg sync.WaitGroup
 	for i := range all {
 		wg.Go(func() {

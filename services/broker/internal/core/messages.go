@@ -20,7 +20,7 @@ import (
 // Pusher stores messages. It must not read the items' payloads after it returns, because the next
 // request reuses their buffer.
 type Pusher interface {
-	Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem, delays ...produce.Delay) ([]produce.Result, error)
+	Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem, delays ...produce.Delay) ([]wire.PushResult, error)
 }
 
 // Acker acknowledges delivered messages and looks after their leases.
@@ -48,7 +48,7 @@ type Messages struct {
 
 // Push stores messages and returns a result for each, also along with produce.ErrMaintenance and
 // produce.ErrUnavailable.
-func (s *Messages) Push(ctx context.Context, call *entry.Call, items []wire.PushItem, delays ...produce.Delay) ([]produce.Result, error) {
+func (s *Messages) Push(ctx context.Context, call *entry.Call, items []wire.PushItem, delays ...produce.Delay) ([]wire.PushResult, error) {
 	if err := call.AdmitPush(ctx, items); err != nil {
 		return nil, err
 	}

@@ -199,7 +199,7 @@ func items(queue, partition, prefix string, n int) []wire.PushItem {
 	return out
 }
 
-func (e *engine) pushed(batch ...wire.PushItem) []produce.Result {
+func (e *engine) pushed(batch ...wire.PushItem) []wire.PushResult {
 	e.t.Helper()
 	rs, err := e.push.Push(context.Background(), tenant, "", batch)
 	require.NoError(e.t, err)
@@ -207,7 +207,7 @@ func (e *engine) pushed(batch ...wire.PushItem) []produce.Result {
 }
 
 // queued pushes messages and requires that all were stored.
-func (e *engine) queued(batch ...wire.PushItem) []produce.Result {
+func (e *engine) queued(batch ...wire.PushItem) []wire.PushResult {
 	e.t.Helper()
 	rs := e.pushed(batch...)
 	for _, r := range rs {

@@ -100,7 +100,8 @@ func (p *popState) decode(ctx context.Context, claimed []store.Popped) error {
 	if room == 0 {
 		return nil
 	}
-	result := &Result{PopHeader: p.header(), RateLimited: p.limit.Limited}
+	result := &Result{PopHeader: p.header()}
+	result.RateLimited = p.limit.Limited
 	r, _ := p.scratch.Get().(*decoding)
 	defer func() {
 		r.reset()

@@ -141,9 +141,9 @@ type FetchEntry struct {
 // FetchEncoder writes messages in the caller's format while their segment is decoded, so that no payload
 // is copied on its way to the caller. The byte limits of a fetch apply to its output. It must not block.
 type FetchEncoder interface {
-	// Append appends a message, which like its frame is valid only during the call. first marks the start of an entry.
+	// Append appends a message, which is valid only during the call. first marks the start of an entry.
 	// Output that exceeds a limit is removed from dst.
-	Append(dst []byte, first bool, m *wire.FetchRecord, stored *segment.Frame) []byte
+	Append(dst []byte, first bool, m *wire.FetchRecord) []byte
 	// Finish appends the whole result. During the call, each entry's Records holds its output of Append.
 	Finish(dst []byte, r *FetchResult) []byte
 }
@@ -152,8 +152,8 @@ type FetchEncoder interface {
 type keepRecords struct{}
 
 // Append pads each message, so that the limits also cover its other fields.
-func (keepRecords) Append(dst []byte, _ bool, m *wire.FetchRecord, _ *segment.Frame) []byte {
-	m.TransactionID = strings.Clone(m.TransactionID)
+func (keepRecords) Append(dst []byte, _ bool, m *wire.FetchRecord) []byte {
+	m.TransactionID, m.ProducerSub = strings.Clone(m.TransactionID), strings.Clone(m.ProducerSub)
 	return append(Keep(dst, &m.Payload, &m.Headers), make([]byte, recordBytes+len(m.TransactionID))...)
 }
 

@@ -56,7 +56,6 @@ type read struct {
 	records         []byte           // of all entries, in the order in which they were served
 	count           int              // of records
 	record          wire.FetchRecord // the current one; a local variable would escape through the encoder
-	frame           segment.Frame    // that of record
 	opened          []byte           // the current payload, if it was encrypted
 }
 
@@ -229,15 +228,15 @@ func (r *read) decodeRecords(result *FetchEntry, e *store.FetchEntry, f *store.F
 			}
 			r.record = wire.FetchRecord{
 				Offset: next, TransactionID: frame.TransactionID, Payload: store.AsJSON(frame.Payload), Headers: frame.Headers, StoredAt: s.CreatedAt,
+				ID: frame.MessageID, TraceID: frame.TraceID, HasTrace: frame.HasTrace, ProducerSub: frame.ProducerSub,
 			}
-			r.frame = frame
 			if !r.add(result, next == first, end) {
 				return errFull
 			}
 			next++
 			return nil
 		})
-		r.record, r.frame = wire.FetchRecord{}, segment.Frame{} // they would keep the decoded segment in memory
+		r.record = wire.FetchRecord{} // it would keep the decoded segment in memory
 		if errors.Is(err, errFull) || err != nil && next > first {
 			return nil
 		}
@@ -254,7 +253,7 @@ func (r *read) add(to *FetchEntry, first bool, end int) bool {
 	if r.count > 0 && size+len(r.record.Payload) > end {
 		return false
 	}
-	grown := r.encoder.Append(r.records, first, &r.record, &r.frame)
+	grown := r.encoder.Append(r.records, first, &r.record)
 	if r.count > 0 && len(grown) > end {
 		return false
 	}

@@ -285,11 +285,8 @@ type Message struct {
 // without messages reports the group's conflation policy, or Paused.
 type Result struct {
 	wire.PopHeader
-	Damaged []wire.PopDamage // claimed partitions that are left out
-	Paused  bool             // pop maintenance ended a request for conflation
-	Buffer  Buffer           // the output of Request.Encoder, or the memory of Messages
-	// RateLimited means that the messages count against a rate limit, so that they should be begun at once or handed back.
-	RateLimited bool
+	Paused bool   // pop maintenance ended a request for conflation
+	Buffer Buffer // the output of Request.Encoder, or the memory of Messages
 
 	messages []Message
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -30,7 +29,7 @@ func TestBodyLimitIsExact(t *testing.T) {
 	const limit = 200_000 // beyond the first reservation of a chunked body
 	b := setup(t, func(c *parts) { c.MaxBodyBytes = limit })
 	sizes := make(chan int, 1)
-	b.push = func(_ context.Context, items []wire.PushItem) ([]produce.Result, error) {
+	b.push = func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
 		sizes <- len(items[0].Payload)
 		return nil, nil
 	}
@@ -117,8 +116,8 @@ func TestContentLengthAloneReservesNoMemory(t *testing.T) {
 func TestLargeBodiesAreReadWithEveryPrefixSize(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *parts) { c.MaxBodyBytes, c.MaxInflightBytes = 4*large, 16*large })
-	b.push = func(_ context.Context, items []wire.PushItem) ([]produce.Result, error) {
-		return []produce.Result{{PushResult: wire.PushResult{QueueName: fmt.Sprint(len(items[0].Payload))}}}, nil
+	b.push = func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
+		return []wire.PushResult{{QueueName: fmt.Sprint(len(items[0].Payload))}}, nil
 	}
 	var group sync.WaitGroup
 	for _, size := range []int{64 << 10, 64<<10 + 1, 512 << 10, 1<<20 - 1, 1 << 20, 1<<20 + 1, 2 << 20, 4 << 20} {
@@ -154,7 +153,7 @@ func TestBodyDeadlineEndsWithTheBody(t *testing.T) {
 	t.Parallel()
 	const timeout = 20 * time.Millisecond
 	b := setup(t, func(c *parts) { c.http.BodyTimeout = timeout })
-	b.push = func(ctx context.Context, _ []wire.PushItem) ([]produce.Result, error) {
+	b.push = func(ctx context.Context, _ []wire.PushItem) ([]wire.PushResult, error) {
 		// Wait longer than the body timeout. The request must not be cancelled.
 		select {
 		case <-ctx.Done():
@@ -182,7 +181,7 @@ func TestInflightBytesAreBoundedAndOverloadIsRetryable(t *testing.T) {
 				c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 150_000, 10*time.Millisecond
 			})
 			entered, leave := make(chan struct{}, 100), make(chan struct{})
-			b.push = func(context.Context, []wire.PushItem) ([]produce.Result, error) {
+			b.push = func(context.Context, []wire.PushItem) ([]wire.PushResult, error) {
 				entered <- struct{}{}
 				<-leave
 				return nil, nil
@@ -232,7 +231,7 @@ func (b *bundle) holdPush(body string) (finish func()) {
 	b.t.Helper()
 	entered, leave, done := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	before := b.push
-	b.push = func(context.Context, []wire.PushItem) ([]produce.Result, error) {
+	b.push = func(context.Context, []wire.PushItem) ([]wire.PushResult, error) {
 		close(entered)
 		<-leave
 		return nil, nil
@@ -350,8 +349,8 @@ func (b *bundle) cutOff(text string) {
 func TestPooledBuffersDoNotLeakBetweenRequests(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.push = func(_ context.Context, items []wire.PushItem) ([]produce.Result, error) {
-		return []produce.Result{{PushResult: wire.PushResult{TransactionID: items[0].TransactionID, QueueName: string(items[0].Payload)}}}, nil
+	b.push = func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
+		return []wire.PushResult{{TransactionID: items[0].TransactionID, QueueName: string(items[0].Payload)}}, nil
 	}
 	var group sync.WaitGroup
 	for worker := range 8 {

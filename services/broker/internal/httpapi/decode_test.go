@@ -14,7 +14,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -83,7 +82,7 @@ func TestBodiesAreDecoded(t *testing.T) {
 	for _, fast := range []bool{false, true} {
 		b := setup(t, func(c *parts) { c.http.FastPath = fast })
 		payloads := make(chan string, 1)
-		b.push = func(_ context.Context, items []wire.PushItem) ([]produce.Result, error) {
+		b.push = func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
 			payloads <- string(items[0].Payload)
 			return nil, nil
 		}

@@ -3,17 +3,12 @@ package httpapi
 import (
 	"errors"
 	"net/http"
-	"strconv"
-
-	"github.com/go-json-experiment/json/jsontext"
-	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/settle"
-	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -60,36 +55,7 @@ func (a *API) push(c *Exchange) error {
 		}
 		a.metrics.pushed.Add(pushed)
 	}
-	return c.RespondIn(status, pushResultsSize(results), func(dst []byte) []byte { return appendPushResults(dst, results) })
-}
-
-// pushResultsSize estimates the size of the response from its first result.
-func pushResultsSize(results []produce.Result) int {
-	if len(results) == 0 {
-		return len("[]")
-	}
-	const positionBytes = 80
-	return len(results) * (wire.PushResultsSize([]wire.PushResult{results[0].PushResult}) + positionBytes)
-}
-
-// appendPushResults adds the positions to the released form of the results.
-func appendPushResults(dst []byte, results []produce.Result) []byte {
-	if len(results) == 0 {
-		return append(dst, "[]"...)
-	}
-	for i := range results {
-		r, start := &results[i], len(dst)
-		dst = wire.AppendPushResults(dst, []wire.PushResult{r.PushResult})
-		if dst = dst[:len(dst)-len("}]")]; i > 0 {
-			dst[start] = ',' // in place of the bracket
-		}
-		if r.PartitionID != uuid.Nil {
-			dst = strconv.AppendInt(append(dst, `,"offset":`...), r.Offset, 10)
-			dst = append(wire.AppendUUID(append(dst, `,"partitionId":"`...), r.PartitionID), '"')
-		}
-		dst = append(dst, '}')
-	}
-	return append(dst, ']')
+	return c.RespondIn(status, wire.PushResultsSize(results), func(dst []byte) []byte { return wire.AppendPushResults(dst, results) })
 }
 
 // ack handles POST /api/v1/ack.
@@ -112,7 +78,7 @@ func (a *API) serveAck(c *Exchange, read func([]byte) (wire.AckRequest, wire.War
 		return err
 	}
 	return c.RespondIn(status, wire.AckResultsSize(results), func(dst []byte) []byte {
-		return appendAckResults(dst, results)
+		return wire.AppendAckResults(dst, results)
 	})
 }
 
@@ -136,18 +102,9 @@ func (a *API) fetch(c *Exchange) error {
 type fetchJSON struct{}
 
 // Append implements deliver.FetchEncoder.
-func (fetchJSON) Append(dst []byte, first bool, m *wire.FetchRecord, stored *segment.Frame) []byte {
-	var original *settle.Original
-	original, m.Headers = settle.SplitOriginal(m.TransactionID, m.Headers)
-	dst = wire.AppendFetchRecord(dst, first, m)
-	dst = append(wire.AppendUUID(append(dst[:len(dst)-1], `,"id":"`...), stored.MessageID), '"')
-	if stored.HasTrace {
-		dst = append(wire.AppendUUID(append(dst, `,"traceId":"`...), stored.TraceID), '"')
-	}
-	if stored.ProducerSub != "" {
-		dst, _ = jsontext.AppendQuote(append(dst, `,"producerSub":`...), stored.ProducerSub) // it replaces invalid bytes
-	}
-	return append(append(dst, replayOf(original)...), '}')
+func (fetchJSON) Append(dst []byte, first bool, m *wire.FetchRecord) []byte {
+	m.ReplayOf, m.Headers = settle.SplitOriginal(m.TransactionID, m.Headers)
+	return wire.AppendFetchRecord(dst, first, m)
 }
 
 // Finish implements deliver.FetchEncoder.
@@ -173,11 +130,7 @@ func (a *API) extend(c *Exchange) error {
 	if err != nil {
 		return err
 	}
-	body := wire.AppendExtendResult(nil, result)
-	if result.Renewed == 0 {
-		body = WithAckCode(body, settle.CodeLeaseLost)
-	}
-	return c.Respond(http.StatusOK, body)
+	return c.Respond(http.StatusOK, wire.AppendExtendResult(nil, result))
 }
 
 // checkLeases handles POST /api/v1/leases/check.

@@ -15,7 +15,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/transact"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/wire"
@@ -154,7 +153,7 @@ func TestFailuresHaveOneStatusEach(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	var cause error
-	b.push = func(context.Context, []wire.PushItem) ([]produce.Result, error) { return nil, cause }
+	b.push = func(context.Context, []wire.PushItem) ([]wire.PushResult, error) { return nil, cause }
 	b.pop = func(context.Context, deliver.Request) ([]byte, error) { return nil, cause }
 	b.extend = func(string, int) (wire.ExtendResult, error) { return wire.ExtendResult{}, cause }
 	b.run = func(wire.TxRequest) (wire.TxResponse, error) { return wire.TxResponse{}, cause }

@@ -109,8 +109,8 @@ func TestPopMaintenancePrecedesValidation(t *testing.T) {
 func TestPushMaintenanceFailsPushes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.push = func(_ context.Context, items []wire.PushItem) ([]produce.Result, error) {
-		return []produce.Result{{PushResult: wire.PushResult{TransactionID: "t", QueueName: items[0].Queue, Status: wire.StatusFailed, Error: "held"}}}, produce.ErrMaintenance
+	b.push = func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
+		return []wire.PushResult{{TransactionID: "t", QueueName: items[0].Queue, Status: wire.StatusFailed, Error: "held"}}, produce.ErrMaintenance
 	}
 	b.want("POST", "/api/v1/push", `{"items":[{"queue":"q","payload":1}]}`, http.StatusInternalServerError,
 		`[{"index":0,"message_id":"00000000-0000-0000-0000-000000000000","transaction_id":"t","queueName":"q","status":"failed","error":"held"}]`)

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -128,36 +127,22 @@ type popJSON struct {
 
 // Append implements deliver.Encoder.
 func (e *popJSON) Append(dst []byte, r *deliver.Result, m *deliver.Message) []byte {
-	var original *settle.Original
-	original, m.Headers = settle.SplitOriginal(m.TransactionID, m.Headers)
+	m.ReplayOf, m.Headers = settle.SplitOriginal(m.TransactionID, m.Headers)
 	first := len(dst) == 0
 	if first {
 		dst = wire.AppendPopStart(dst, r.PopHeader)
-	} else if m.PopTail == e.tail && original == nil {
+	} else if m.PopTail == e.tail {
 		return wire.AppendPopMessage(dst, false, &m.PopMessage, dst[len(dst)-e.tailSize:])
 	}
-	head := wire.AppendPopMessage(dst, first, &m.PopMessage, replayOf(original))
+	head := wire.AppendPopMessage(dst, first, &m.PopMessage, nil)
 	dst = wire.AppendPopTail(head, &r.PopHeader, &m.PopTail)
 	e.tail, e.tailSize = m.PopTail, len(dst)-len(head)
 	return dst
 }
 
-// replayOf returns the member that names the original of a replay, after a comma, or nil for any other message.
-func replayOf(original *settle.Original) []byte {
-	if original == nil {
-		return nil
-	}
-	value, _ := json.Marshal(original) // an id and a string always encode
-	return append([]byte(`,"replayOf":`), value...)
-}
-
 // Finish implements deliver.Encoder.
 func (*popJSON) Finish(dst []byte, r *deliver.Result) []byte {
-	dst = wire.AppendPopEndDamaged(dst, r.PopHeader, r.Damaged)
-	if r.RateLimited {
-		dst = append(dst[:len(dst)-1], `,"rateLimited":true}`...)
-	}
-	return dst
+	return wire.AppendPopEnd(dst, r.PopHeader)
 }
 
 // popBody returns the body for the outcome of a pop; releasing it releases the result. A report on

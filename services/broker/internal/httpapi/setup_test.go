@@ -56,7 +56,7 @@ func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 // fakes stand in for the engines. A test may replace each function; the defaults return
 // recognisable values.
 type fakes struct {
-	push      func(ctx context.Context, items []wire.PushItem) ([]produce.Result, error)
+	push      func(ctx context.Context, items []wire.PushItem) ([]wire.PushResult, error)
 	pop       func(ctx context.Context, req deliver.Request) ([]byte, error)
 	ack       func(req wire.AckRequest) []wire.AckResult
 	ackErr    error // fails the whole ack request
@@ -75,10 +75,10 @@ type fakes struct {
 
 func newFakes() *fakes {
 	return &fakes{
-		push: func(_ context.Context, items []wire.PushItem) ([]produce.Result, error) {
-			var rs []produce.Result
+		push: func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
+			var rs []wire.PushResult
 			for i, it := range items {
-				rs = append(rs, produce.Result{PushResult: wire.PushResult{Index: i, TransactionID: it.TransactionID, QueueName: it.Queue, Status: wire.StatusQueued}})
+				rs = append(rs, wire.PushResult{Index: i, TransactionID: it.TransactionID, QueueName: it.Queue, Status: wire.StatusQueued})
 			}
 			return rs, nil
 		},
@@ -127,7 +127,7 @@ type (
 	dbFake struct{ *fakes }
 )
 
-func (f pushFake) Push(ctx context.Context, _ uuid.UUID, _ string, items []wire.PushItem, _ ...produce.Delay) ([]produce.Result, error) {
+func (f pushFake) Push(ctx context.Context, _ uuid.UUID, _ string, items []wire.PushItem, _ ...produce.Delay) ([]wire.PushResult, error) {
 	return f.push(ctx, items)
 }
 func (f popFake) Begin(ctx context.Context, req deliver.Request) (*deliver.Result, *deliver.Parked, error) {

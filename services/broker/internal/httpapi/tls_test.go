@@ -15,7 +15,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
-	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -106,7 +105,7 @@ func TestPushOverTLSOutlivesItsClient(t *testing.T) {
 	onBothProtocols(t, func(t *testing.T, s *secure, c *tlsClient) {
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
-		s.push = func(ctx context.Context, _ []wire.PushItem) ([]produce.Result, error) {
+		s.push = func(ctx context.Context, _ []wire.PushItem) ([]wire.PushResult, error) {
 			cancel()
 			select {
 			case <-ctx.Done():
@@ -146,7 +145,7 @@ func TestPushesThatWaitForMemoryDoNotBlockTheirConnection(t *testing.T) {
 	c := s.connect(2, s.ca.Trust(nil))
 	c.push(t)
 	release := make(chan struct{})
-	s.push = func(context.Context, []wire.PushItem) ([]produce.Result, error) {
+	s.push = func(context.Context, []wire.PushItem) ([]wire.PushResult, error) {
 		<-release
 		return nil, nil
 	}

@@ -130,7 +130,7 @@ func (r *pushRequest) recordRepeats(ctx context.Context, repeats []delayedRepeat
 			return r.Stager.Store.SegmentAt(ctx, partition, offset)
 		})
 		for n, d := range dups {
-			r.record(&r.results[d.Index], &Message{Outcome: Duplicate, Original: ids[n], At: Position{partition, d.Offset}})
+			r.record(&r.results[d.Index], &Message{Outcome: Duplicate, Original: ids[n], At: wire.Position{PartitionID: partition, Offset: d.Offset}})
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // sidecarPage is the number of offsets that the search reads in one call.
@@ -29,7 +30,7 @@ func NewFence() int64 { return math.MaxUint32 + rand.Int64N(math.MaxInt64-math.M
 // Found is what became of a message, and where it is stored if the search has seen that.
 type Found struct {
 	Fate Fate
-	At   Position
+	At   wire.Position
 }
 
 // Fate says whether a message was stored.
@@ -87,7 +88,9 @@ type search struct {
 }
 
 // storedAt is the outcome of a message that has this offset.
-func (s *search) storedAt(offset int64) Found { return Found{WasStored, Position{s.partition, offset}} }
+func (s *search) storedAt(offset int64) Found {
+	return Found{WasStored, wire.Position{PartitionID: s.partition, Offset: offset}}
+}
 
 func (s *search) done() bool { return s.stored == len(s.outcomes) }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/queenmq/queen/services/internal/dedup"
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // These limit one database call.
@@ -156,12 +157,6 @@ const (
 	Buffered
 )
 
-// Position is the place of a message in the log. It is unknown if PartitionID is zero.
-type Position struct {
-	PartitionID uuid.UUID
-	Offset      int64
-}
-
 // Message is one message and, once Push has returned, its result.
 type Message struct {
 	Frame   segment.Frame
@@ -171,7 +166,7 @@ type Message struct {
 	Original uuid.UUID
 	Err      error // set if the outcome is Failed
 	// At is where the message is stored or, for a duplicate, its original.
-	At Position
+	At wire.Position
 	// Fence is the fence of an attempt that may have stored the message, or 0.
 	Fence int64
 

@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // apply applies the database's results to the segments of a bundle. It returns those to submit again
@@ -66,7 +67,7 @@ func (w *writer) remember(bundle []*pendingSegment, results []store.PushVerdict)
 // stored marks the messages of a committed segment as queued and announces them.
 func (w *writer) stored(seg *pendingSegment, v *store.PushVerdict) {
 	for i, m := range seg.messages {
-		m.Outcome, m.At = Queued, Position{v.PartitionID, v.BaseOffset + int64(i)}
+		m.Outcome, m.At = Queued, wire.Position{PartitionID: v.PartitionID, Offset: v.BaseOffset + int64(i)}
 	}
 	w.announce(seg)
 	seg.messages = nil
@@ -86,7 +87,7 @@ func (w *writer) strip(seg *pendingSegment, v *store.PushVerdict) (left bool) {
 			continue
 		}
 		m := seg.messages[d.Index]
-		m.Outcome, m.Original, m.At = Duplicate, ids[n], Position{v.PartitionID, d.Offset}
+		m.Outcome, m.Original, m.At = Duplicate, ids[n], wire.Position{PartitionID: v.PartitionID, Offset: d.Offset}
 	}
 	before := len(seg.messages)
 	seg.messages = slices.DeleteFunc(seg.messages, func(m *Message) bool { return m.Outcome != Pending })

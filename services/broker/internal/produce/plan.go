@@ -22,7 +22,7 @@ type pushRequest struct {
 	sub     string
 	items   []wire.PushItem
 	delays  []Delay
-	results []Result
+	results []wire.PushResult
 	groups  []group // the items that are not delayed
 	broken  bool    // a database error failed at least one item
 	stored  bool    // at least one item is stored, by this request or an earlier one
@@ -45,7 +45,7 @@ const noGroup = -1
 func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem, delays []Delay) (*pushRequest, error) {
 	r := &pushRequest{
 		Service: s, tenant: tenant, sub: sub, items: items, delays: delays,
-		results: make([]Result, len(items)),
+		results: make([]wire.PushResult, len(items)),
 	}
 	if err := r.generateIDs(); err != nil {
 		return nil, err
@@ -199,7 +199,7 @@ func (r *pushRequest) collect(parts []Part) {
 	}
 }
 
-func (r *pushRequest) record(res *Result, out *Message) {
+func (r *pushRequest) record(res *wire.PushResult, out *Message) {
 	switch res.Position = out.At; out.Outcome {
 	case Queued:
 		res.Status, r.stored = wire.StatusQueued, true

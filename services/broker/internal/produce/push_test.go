@@ -71,7 +71,7 @@ func setupWith(t testing.TB, cfg config.Engine, meter metric.Meter, backend prod
 	return b
 }
 
-func (b *bundle) push(t testing.TB, items ...wire.PushItem) []produce.Result {
+func (b *bundle) push(t testing.TB, items ...wire.PushItem) []wire.PushResult {
 	t.Helper()
 	rs, err := b.svc.Push(t.Context(), tenant, "", items)
 	require.NoError(t, err)
@@ -104,7 +104,7 @@ func item(queue, partition, id, payload string) wire.PushItem {
 	return wire.PushItem{Queue: queue, Partition: partition, TransactionID: id, Payload: []byte(payload)}
 }
 
-func statuses(rs []produce.Result) []string {
+func statuses(rs []wire.PushResult) []string {
 	out := make([]string, len(rs))
 	for i := range rs {
 		out[i] = rs[i].Status

@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/peers"
 	"github.com/queenmq/queen/services/broker/internal/signal"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // fallbackTime is the least time for the retries that follow a failure of the preferred broker.
@@ -123,7 +124,7 @@ func (r *Router) apply(from *peers.Link, parts []Part, results []peers.Pushed) (
 		p, queued := &parts[i], 0
 		for n := range p.Messages {
 			m := &p.Messages[n]
-			switch m.At = (Position{results[n].PartitionID, results[n].Offset}); {
+			switch m.At = (wire.Position{PartitionID: results[n].PartitionID, Offset: results[n].Offset}); {
 			case results[n].Queued:
 				m.Outcome = Queued
 				queued++

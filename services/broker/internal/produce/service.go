@@ -33,12 +33,6 @@ var ErrUnavailable = errors.New("the database is unavailable")
 // maintenanceText is the error text of each item during push maintenance.
 const maintenanceText = "push maintenance is on and this broker has no disk spool: nothing was stored"
 
-// Result is the result of one item. A buffered or delayed one has no position yet.
-type Result struct {
-	wire.PushResult
-	Position
-}
-
 // Writer gives every message of a request an outcome. It is a Router, or the disk spool
 // around one.
 type Writer interface {
@@ -76,7 +70,7 @@ func New(cfg config.Engine, deps Deps) *Service {
 //
 // ErrOverloaded, a suspension, a *wire.Refusal and the context's error come without
 // results and mean that nothing was stored. ErrMaintenance and ErrUnavailable come with results.
-func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem, delays ...Delay) ([]Result, error) {
+func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem, delays ...Delay) ([]wire.PushResult, error) {
 	if len(items) == 0 {
 		return nil, nil
 	}
@@ -140,8 +134,8 @@ func queuesOf(items []wire.PushItem) iter.Seq2[string, int] {
 }
 
 // rejectInMaintenance fails every item of a request during push maintenance.
-func (s *Service) rejectInMaintenance(items []wire.PushItem) ([]Result, error) {
-	r := &pushRequest{Service: s, items: items, results: make([]Result, len(items))}
+func (s *Service) rejectInMaintenance(items []wire.PushItem) ([]wire.PushResult, error) {
+	r := &pushRequest{Service: s, items: items, results: make([]wire.PushResult, len(items))}
 	if err := r.generateIDs(); err != nil {
 		return nil, err
 	}
@@ -165,7 +159,7 @@ func newMetrics(meter metric.Meter) *metrics {
 	}
 }
 
-func (m *metrics) results(rs []Result) {
+func (m *metrics) results(rs []wire.PushResult) {
 	var queued, duplicate, buffered, failed int64
 	for i := range rs {
 		switch rs[i].Status {

@@ -6,17 +6,6 @@ import (
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
-// Code tells a program why its ack was rejected. The values are part of the API.
-type Code string
-
-// The codes that callers name. The others are only in the table below.
-const (
-	CodeLeaseLost        Code = "lease_lost"
-	codeAlreadyCommitted Code = "already_committed"
-	// codeUnavailable is the only code after which a client repeats its ack.
-	codeUnavailable Code = "unavailable"
-)
-
 // transactionPrefix precedes the text of a plain ack in the error of a transaction.
 const transactionPrefix = "QTXN ack failed: "
 
@@ -25,10 +14,10 @@ const transactionPrefix = "QTXN ack failed: "
 // texts, so they cannot change. This is the one place in the broker that reads them.
 var codes = []struct {
 	prefix string
-	code   Code
+	code   wire.AckCode
 }{
-	{"invalid or expired lease", CodeLeaseLost},
-	{"already committed", codeAlreadyCommitted},
+	{"invalid or expired lease", wire.CodeLeaseLost},
+	{"already committed", wire.CodeAlreadyCommitted},
 	{"invalid input syntax for type uuid", "invalid_partition_id"},
 	{`QTXN ack references partition "`, "invalid_partition_id"},
 	{textNoCursor, "consumer_not_found"},
@@ -49,24 +38,24 @@ var codes = []struct {
 
 // CodeOf returns the code for the error text of a rejected ack or cycle. Any text that is not a
 // rejection by the ack's rules is a failure of the database or the broker.
-func CodeOf(text string) Code {
+func CodeOf(text string) wire.AckCode {
 	text = strings.TrimPrefix(text, transactionPrefix)
 	for _, c := range codes {
 		if strings.HasPrefix(text, c.prefix) {
 			return c.code
 		}
 	}
-	return codeUnavailable
+	return wire.CodeUnavailable
 }
 
 // TransactionCode returns the code of the ack that has failed a transaction, or "" if none has. A
 // repeated transaction fails on its required key first, and its error then reports the earlier commit.
-func TransactionCode(r *wire.TxResponse) Code {
+func TransactionCode(r *wire.TxResponse) wire.AckCode {
 	switch {
 	case r.Reason == wire.ReasonAckRejected:
 		return CodeOf(r.Error)
 	case r.Reason == wire.ReasonKVPrecondition && strings.Contains(r.Error, "; already committed"):
-		return codeAlreadyCommitted
+		return wire.CodeAlreadyCommitted
 	}
 	return ""
 }

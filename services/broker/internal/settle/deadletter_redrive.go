@@ -228,7 +228,7 @@ func (r *redrive) replayBatch(ctx context.Context, planned [][]uuid.UUID) (done 
 			f.Unreadable = append(f.Unreadable, own[0])
 			continue
 		}
-		frame, err := r.frame(own[0], m.Payload, originals[own[0]].addTo(m.Headers), r.req.ProducerSub)
+		frame, err := r.frame(own[0], m.Payload, withOriginal(m.Headers, originals[own[0]]), r.req.ProducerSub)
 		if err != nil {
 			return 0, err
 		}

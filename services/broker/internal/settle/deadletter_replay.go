@@ -100,7 +100,7 @@ func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
 	if err != nil {
 		return Moved{}, err
 	}
-	frame, err := s.frame(m.Letter.ID, m.Letter.Payload, originals[m.Letter.ID].addTo(m.Letter.Headers), m.ProducerSub)
+	frame, err := s.frame(m.Letter.ID, m.Letter.Payload, withOriginal(m.Letter.Headers, originals[m.Letter.ID]), m.ProducerSub)
 	if err != nil {
 		return Moved{}, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // fakeReplayStore returns its list of responses, and after that reports success.
@@ -24,8 +25,8 @@ type fakeReplayStore struct {
 	calls     []segment.Packed
 }
 
-func (*fakeReplayStore) Originals(context.Context, uuid.UUID, []uuid.UUID) (map[uuid.UUID]*settle.Original, error) {
-	return map[uuid.UUID]*settle.Original{}, nil
+func (*fakeReplayStore) Originals(context.Context, uuid.UUID, []uuid.UUID) (map[uuid.UUID]*wire.Original, error) {
+	return map[uuid.UUID]*wire.Original{}, nil
 }
 
 func (f *fakeReplayStore) MoveOne(_ context.Context, m segment.Packed, _ uuid.UUID, _ string) (store.Replayed, error) {

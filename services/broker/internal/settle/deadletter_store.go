@@ -9,6 +9,7 @@ import (
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // ReplayStore has the database calls of a Replayer.
@@ -23,7 +24,7 @@ type ReplayStore interface {
 	// Repeats reports whether a group of toQueue may have handled the dead letters. An empty group stands for any.
 	Repeats(ctx context.Context, tenant uuid.UUID, queue, toQueue, group string) (bool, error)
 	// Originals returns what the replay of each dead letter repeats, by the dead letter's id.
-	Originals(ctx context.Context, tenant uuid.UUID, deadLetters []uuid.UUID) (map[uuid.UUID]*Original, error)
+	Originals(ctx context.Context, tenant uuid.UUID, deadLetters []uuid.UUID) (map[uuid.UUID]*wire.Original, error)
 	// MoveOne stores the message of a dead letter and deletes that. Unless onlyGroup is empty, no other group receives it.
 	MoveOne(ctx context.Context, message segment.Packed, deadLetter uuid.UUID, onlyGroup string) (store.Replayed, error)
 	// MoveMany is like MoveOne for segments in distinct partitions of one queue. It returns false, and stores nothing,
@@ -58,7 +59,7 @@ func (d ReplayDatabase) Repeats(ctx context.Context, tenant uuid.UUID, queue, to
 }
 
 // Originals implements ReplayStore.
-func (d ReplayDatabase) Originals(ctx context.Context, tenant uuid.UUID, deadLetters []uuid.UUID) (originals map[uuid.UUID]*Original, err error) {
+func (d ReplayDatabase) Originals(ctx context.Context, tenant uuid.UUID, deadLetters []uuid.UUID) (originals map[uuid.UUID]*wire.Original, err error) {
 	err = sqlcall.For(d.DB, tenant).Row(ctx, "read the ids of dead letters", `SELECT queen.log_dlq_originals_v1($1)`, []any{deadLetters}, &originals)
 	return originals, err
 }

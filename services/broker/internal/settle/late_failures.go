@@ -39,7 +39,7 @@ func (s *Service) keepFailed(ctx context.Context, tenant uuid.UUID, items []wire
 	for i := range items {
 		r := &results[i]
 		// An item behind a failure of its own request comes again with that one.
-		noEffect := r.Unapplied && !r.LeaseReleased || !r.Success && r.Error != textNoCursor && (r.Error == "" || CodeOf(r.Error) != codeUnavailable)
+		noEffect := r.Unapplied && !r.LeaseReleased || !r.Success && r.Error != textNoCursor && (r.Error == "" || CodeOf(r.Error) != wire.CodeUnavailable)
 		if items[i].Status != wire.AckCompleted && noEffect {
 			late, positions = append(late, items[i]), append(positions, i)
 		}

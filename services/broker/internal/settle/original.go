@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // OriginalHeader is the first header of a stored replay, and holds the id and the transaction id of its Original,
@@ -16,14 +18,8 @@ const OriginalHeader = "queen.replayOf"
 
 const originalStart = `{"` + OriginalHeader + `":`
 
-// Original is the message that a replay repeats.
-type Original struct {
-	ID            uuid.UUID `json:"id"`
-	TransactionID string    `json:"transactionId"`
-}
-
-// addTo returns the headers of a replay. A nil Original adds nothing.
-func (o *Original) addTo(headers []byte) []byte {
+// withOriginal returns the headers of a replay. A nil Original adds nothing.
+func withOriginal(headers []byte, o *wire.Original) []byte {
 	if o == nil {
 		return headers
 	}
@@ -35,7 +31,7 @@ func (o *Original) addTo(headers []byte) []byte {
 }
 
 // SplitOriginal returns the Original of a stored message, or nil if it is no replay, and the message's own headers.
-func SplitOriginal(transactionID string, stored []byte) (_ *Original, headers []byte) {
+func SplitOriginal(transactionID string, stored []byte) (_ *wire.Original, headers []byte) {
 	if !strings.HasPrefix(transactionID, ReplayPrefix) || !bytes.HasPrefix(stored, []byte(originalStart)) {
 		return nil, stored
 	}
@@ -53,5 +49,5 @@ func SplitOriginal(transactionID string, stored []byte) (_ *Original, headers []
 	if others, more := bytes.CutPrefix(rest[decoder.InputOffset():], []byte(",")); more {
 		headers = append([]byte("{"), others...)
 	}
-	return &Original{ID: id, TransactionID: txn}, headers
+	return &wire.Original{ID: id, TransactionID: txn}, headers
 }

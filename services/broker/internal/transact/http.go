@@ -73,7 +73,8 @@ func (a *Routes) transaction(c *httpapi.Exchange) error {
 	if err != nil {
 		return rejectTransaction(c, err)
 	}
-	return c.Respond(http.StatusOK, httpapi.WithAckCode(wire.AppendTxResponse(nil, result), settle.TransactionCode(&result)))
+	result.Code = settle.TransactionCode(&result)
+	return c.Respond(http.StatusOK, wire.AppendTxResponse(nil, result))
 }
 
 // rejectTransaction writes the response for a malformed transaction, or for one whose key or timer

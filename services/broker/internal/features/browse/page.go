@@ -29,34 +29,34 @@ type page struct {
 }
 
 type message struct {
-	ID               *uuid.UUID       `json:"id"`
-	TransactionID    *string          `json:"transactionId"`
-	TxnHash          string           `json:"txnHash"`
-	PartitionID      uuid.UUID        `json:"partitionId"`
-	Offset           int64            `json:"offset"`
-	QueuePath        string           `json:"queuePath"`
-	Queue            string           `json:"queue"`
-	Partition        string           `json:"partition"`
-	Namespace        string           `json:"namespace"`
-	Task             string           `json:"task"`
-	QueuePriority    int              `json:"queuePriority"`
-	Status           string           `json:"status"`
-	QueueStatus      string           `json:"queueStatus"`
-	SQSStatus        string           `json:"sqsStatus,omitempty"`
-	BusStatus        json.RawMessage  `json:"busStatus"`
-	TraceID          *uuid.UUID       `json:"traceId"`
-	ProducerSub      *string          `json:"producerSub"`
-	PayloadAvailable bool             `json:"payloadAvailable"`
-	IsEncrypted      bool             `json:"isEncrypted"`
-	Segment          place            `json:"segment"`
-	CreatedAt        string           `json:"createdAt"`
-	LeaseExpiresAt   *string          `json:"leaseExpiresAt"`
-	Data             json.RawMessage  `json:"data"`
-	Payload          json.RawMessage  `json:"payload"`
-	Headers          json.RawMessage  `json:"headers,omitempty"`
-	ReplayOf         *settle.Original `json:"replayOf,omitempty"`
-	OnlyGroup        string           `json:"onlyGroup,omitempty"`
-	Skipped          json.RawMessage  `json:"skipped,omitempty"`
+	ID               *uuid.UUID      `json:"id"`
+	TransactionID    *string         `json:"transactionId"`
+	TxnHash          string          `json:"txnHash"`
+	PartitionID      uuid.UUID       `json:"partitionId"`
+	Offset           int64           `json:"offset"`
+	QueuePath        string          `json:"queuePath"`
+	Queue            string          `json:"queue"`
+	Partition        string          `json:"partition"`
+	Namespace        string          `json:"namespace"`
+	Task             string          `json:"task"`
+	QueuePriority    int             `json:"queuePriority"`
+	Status           string          `json:"status"`
+	QueueStatus      string          `json:"queueStatus"`
+	SQSStatus        string          `json:"sqsStatus,omitempty"`
+	BusStatus        json.RawMessage `json:"busStatus"`
+	TraceID          *uuid.UUID      `json:"traceId"`
+	ProducerSub      *string         `json:"producerSub"`
+	PayloadAvailable bool            `json:"payloadAvailable"`
+	IsEncrypted      bool            `json:"isEncrypted"`
+	Segment          place           `json:"segment"`
+	CreatedAt        string          `json:"createdAt"`
+	LeaseExpiresAt   *string         `json:"leaseExpiresAt"`
+	Data             json.RawMessage `json:"data"`
+	Payload          json.RawMessage `json:"payload"`
+	Headers          json.RawMessage `json:"headers,omitempty"`
+	ReplayOf         *wire.Original  `json:"replayOf,omitempty"`
+	OnlyGroup        string          `json:"onlyGroup,omitempty"`
+	Skipped          json.RawMessage `json:"skipped,omitempty"`
 	// Error is set if the message has no contents because its segment is damaged or its key is missing.
 	Error string `json:"error,omitempty"`
 	// PayloadBytes and PayloadPreview give the length and the start of a payload that is too long

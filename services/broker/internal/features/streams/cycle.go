@@ -65,7 +65,11 @@ func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub strin
 		c.complete(&out)
 	}
 	resp = c.response(&out)
-	return resp, c.keepFailed(ctx, &req, &resp)
+	err = c.keepFailed(ctx, &req, &resp)
+	if resp.Code == store.StreamAckRejected {
+		resp.AckCode = settle.CodeOf(resp.Error)
+	}
+	return resp, err
 }
 
 // keepFailed stores a dead letter if a later ack has passed the message of a cycle that reports a failure, or whose writes

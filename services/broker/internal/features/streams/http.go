@@ -11,7 +11,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
@@ -140,17 +139,7 @@ func (a *Routes) streamCycle(c *httpapi.Exchange) error {
 	if err != nil {
 		return rejectStreamRequest(c, err, streamRejection{})
 	}
-	out := cycleResponse{CycleResponse: resp}
-	if resp.Code == store.StreamAckRejected {
-		out.AckCode = settle.CodeOf(resp.Error)
-	}
-	return c.RespondValue(http.StatusOK, out)
-}
-
-// cycleResponse adds the code of a rejected ack to the released response, whose own code says only that it was rejected.
-type cycleResponse struct {
-	wire.CycleResponse
-	AckCode settle.Code `json:"ack_code,omitempty"`
+	return c.RespondValue(http.StatusOK, resp)
 }
 
 // streamRejection is the response to a malformed request. Only that of a state read has rows.

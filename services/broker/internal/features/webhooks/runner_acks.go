@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
-	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -99,7 +98,7 @@ func (r *runner) ack(ctx context.Context, items []wire.AckItem) (again []wire.Ac
 	for i, res := range results {
 		switch {
 		case res.Success:
-		case settle.CodeOf(res.Error) == "unavailable":
+		case res.Code == wire.CodeUnavailable:
 			again, failure = append(again, items[i]), res.Error
 		case failure == "" && items[i].Status == wire.AckCompleted:
 			failure = res.Error // the endpoint may get this message again

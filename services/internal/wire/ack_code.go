@@ -1,0 +1,20 @@
+package wire
+
+// AckCode tells a program why its ack was rejected. The values are part of the API.
+type AckCode string
+
+// The codes that Go names.
+const (
+	CodeLeaseLost        AckCode = "lease_lost"
+	CodeAlreadyCommitted AckCode = "already_committed"
+	// CodeUnavailable is the only code after which a client repeats its ack.
+	CodeUnavailable AckCode = "unavailable"
+)
+
+// appendCode appends nothing for an empty code.
+func appendCode(dst []byte, code AckCode) []byte {
+	if code == "" {
+		return dst
+	}
+	return appendString(append(dst, `,"code":`...), string(code))
+}
