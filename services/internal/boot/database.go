@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/telemetry"
 )
 
@@ -121,7 +121,7 @@ func (d *Database) Reserve(ctx context.Context, other *Database) error {
 
 // Retry repeats a startup call while it fails with a transient error.
 func (d *Database) Retry(ctx context.Context, call func(context.Context) error) error {
-	return d.retryFor(ctx, d.wait, componentServer, call, func(err error) bool { return store.Classify(err) == store.Transient })
+	return d.retryFor(ctx, d.wait, componentServer, call, func(err error) bool { return sqlcall.Classify(err) == sqlcall.Transient })
 }
 
 // Disconnect closes the pool. It waits for statements that are still running,

@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/schema"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // forever is longer than any process runs.
@@ -31,7 +31,7 @@ func (d *Database) InstallSchema(ctx context.Context, roles ...string) error {
 	}
 	return d.retryFor(ctx, d.wait, componentSchema, apply, func(err error) bool {
 		return !incompatible(err) && !errors.Is(err, schema.ErrNoRole) &&
-			!errors.Is(err, schema.ErrDamaged) && store.Classify(err) == store.Transient
+			!errors.Is(err, schema.ErrDamaged) && sqlcall.Classify(err) == sqlcall.Transient
 	})
 }
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 const (
@@ -53,7 +53,7 @@ func (w *Watch) Component() lifecycle.Component {
 	return lifecycle.Component{Name: "database clock", Run: func(ctx context.Context) error {
 		for running := true; running; running = lifecycle.Sleep(ctx, tick) {
 			err := w.Check(ctx)
-			if err == nil || ctx.Err() != nil || store.Classify(err) == store.Transient { // others report an outage
+			if err == nil || ctx.Err() != nil || sqlcall.Classify(err) == sqlcall.Transient { // others report an outage
 				continue
 			}
 			if left, ok := w.quiet.Speak(); ok {

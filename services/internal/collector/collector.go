@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -155,7 +156,7 @@ func (c *Collector) write(ctx context.Context) error {
 		c.pending = nil
 		return nil
 	}
-	if store.Classify(err) == store.Permanent {
+	if sqlcall.Classify(err) == sqlcall.Permanent {
 		c.pending = nil
 		return errors.Join(errDropped, err)
 	}

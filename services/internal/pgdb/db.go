@@ -176,25 +176,7 @@ func (db *DB) openSession(ctx context.Context) (*pgx.Conn, error) {
 // fn must run one statement or one transaction and keep no state between calls. Do calls it again
 // if the server aborted it because a function that it uses was replaced concurrently.
 func (db *DB) Do(ctx context.Context, name string, fn func(ctx context.Context, conn *pgx.Conn) error) error {
-	if pattern, ok := ctx.Value(listedKey{}).(string); ok {
-		fn = withListedQueues(pattern, fn)
-	}
 	return withRetries(ctx, name, func(ctx context.Context) error { return db.try(ctx, fn) })
-}
-
-// listedKey holds the value for queen.listed_queues_v1 in a context. The broker declares the same type.
-type listedKey = struct{ ListedQueues struct{} }
-
-// withListedQueues runs fn in a transaction, so that the setting never reaches another call, even behind a pooler.
-func withListedQueues(pattern string, fn func(context.Context, *pgx.Conn) error) func(context.Context, *pgx.Conn) error {
-	return func(ctx context.Context, conn *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, `SELECT set_config('queen.listed_queues', $1, TRUE)`, pattern); err != nil {
-				return err
-			}
-			return fn(ctx, conn)
-		})
-	}
 }
 
 // DoOn is like Do, but runs on the caller's session. The session stays open after the server's

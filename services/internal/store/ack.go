@@ -10,6 +10,8 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // ackResult is the JSON result of the ack procedures.
@@ -54,7 +56,7 @@ func (s *Store) ack(ctx context.Context, name, call string, args ...any) (ackRes
 		return v, err
 	}
 	if err := json.Unmarshal(text, &v); err != nil {
-		return v, fmt.Errorf("%s: %w: %w", name, errUnreadable, err)
+		return v, fmt.Errorf("%s: %w: %w", name, sqlcall.ErrUnreadable, err)
 	}
 	return v, nil
 }
@@ -113,7 +115,7 @@ func released(v ackResult) AckOutcome {
 // Cursor returns the committed offset of a group (log_cursor_v1).
 func (s *Store) Cursor(ctx context.Context, pid uuid.UUID, group string) (committed int64, found bool, err error) {
 	var at *int64
-	if err := s.scanOne(ctx, "read cursor", `SELECT queen.log_cursor_v1($1, $2)`, []any{pid, group}, &at); err != nil || at == nil {
+	if err := sqlcall.ForAll(s.db).Row(ctx, "read cursor", `SELECT queen.log_cursor_v1($1, $2)`, []any{pid, group}, &at); err != nil || at == nil {
 		return 0, false, err
 	}
 	return *at, true, nil
@@ -123,7 +125,7 @@ func (s *Store) Cursor(ctx context.Context, pid uuid.UUID, group string) (commit
 // batch has count messages and none of them is committed (log_batch_end_v1).
 func (s *Store) BatchEnd(ctx context.Context, at CursorKey, worker string, count int) (end int64, ok bool, err error) {
 	var found *int64
-	err = s.scanOne(ctx, "read batch", `SELECT queen.log_batch_end_v1($1, $2, $3, $4)`, []any{at.PartitionID, at.Group, worker, count}, &found)
+	err = sqlcall.ForAll(s.db).Row(ctx, "read batch", `SELECT queen.log_batch_end_v1($1, $2, $3, $4)`, []any{at.PartitionID, at.Group, worker, count}, &found)
 	if err != nil || found == nil {
 		return 0, false, err
 	}
@@ -145,13 +147,13 @@ func (s *Store) RenewCursors(ctx context.Context, worker string, seconds int, at
 }
 
 func (s *Store) renew(ctx context.Context, call string, args ...any) (Renewal, error) {
-	text, err := s.rawJSON(ctx, "renew lease", call, args...)
+	text, err := sqlcall.ForAll(s.db).JSON(ctx, "renew lease", call, args...)
 	if err != nil {
 		return Renewal{}, err
 	}
 	var r Renewal
 	if err := json.Unmarshal(text, &r); err != nil {
-		return Renewal{}, fmt.Errorf("renew lease: %w: %w", errUnreadable, err)
+		return Renewal{}, fmt.Errorf("renew lease: %w: %w", sqlcall.ErrUnreadable, err)
 	}
 	return r, nil
 }
@@ -160,7 +162,7 @@ func (s *Store) renew(ctx context.Context, call string, args ...any) (Renewal, e
 // (log_find_leases_v1). It reads all cursors once, for all workers together.
 func (s *Store) FindLeases(ctx context.Context, workers []string) (map[string][]CursorKey, error) {
 	held := make(map[string][]CursorKey)
-	err := s.db.Do(ctx, "find leases", func(ctx context.Context, conn *pgx.Conn) error {
+	err := sqlcall.ForAll(s.db).Do(ctx, "find leases", func(ctx context.Context, conn *pgx.Conn) error {
 		clear(held)
 		rows, err := conn.Query(ctx, `SELECT worker_id, partition_id, consumer_group FROM queen.log_find_leases_v1($1)`, workers)
 		if err != nil {
@@ -187,7 +189,7 @@ func (s *Store) LeaseCompleted(ctx context.Context, at CursorKey, worker string,
 	for i := range hashes {
 		list[i] = hashes[i][:]
 	}
-	err = s.scanOne(ctx, "check an ack", `SELECT queen.log_lease_completed_v1($1, $2, $3, $4, $5)`,
+	err = sqlcall.ForAll(s.db).Row(ctx, "check an ack", `SELECT queen.log_lease_completed_v1($1, $2, $3, $4, $5)`,
 		[]any{at.PartitionID, at.Group, worker, end, list}, &completed)
 	return completed, err
 }
@@ -208,18 +210,18 @@ func (s *Store) LeaseStates(ctx context.Context, tenant uuid.UUID, leases []Curs
 		workers[i], cursors[i] = l.Worker, l.CursorKey
 	}
 	pids, groups := cursorColumns(cursors)
-	err = s.of(tenant).scanOne(ctx, "check leases", `SELECT queen.log_lease_states_v1($1, $2, $3, $4)`, []any{tenant, workers, pids, groups}, &states)
+	err = sqlcall.For(s.db, tenant).Row(ctx, "check leases", `SELECT queen.log_lease_states_v1($1, $2, $3, $4)`, []any{tenant, workers, pids, groups}, &states)
 	return states, err
 }
 
 // IsolateLease makes an expiry of a held lease count against its message, and returns the state of the
 // lease (log_isolate_lease_v1). It returns ErrLocked instead of waiting for the cursor.
 func (s *Store) IsolateLease(ctx context.Context, tenant uuid.UUID, l CursorLease) (state string, err error) {
-	err = s.of(tenant).scanOne(ctx, "isolate lease", `SELECT queen.log_isolate_lease_v1($1, $2, $3, $4)`,
+	err = sqlcall.For(s.db, tenant).Row(ctx, "isolate lease", `SELECT queen.log_isolate_lease_v1($1, $2, $3, $4)`,
 		[]any{tenant, l.Worker, l.PartitionID, l.Group}, &state)
 	switch state {
 	case "locked":
-		return "", ErrLocked
+		return "", sqlcall.ErrLocked
 	case "batch":
 		return "", ErrSeveralMessages
 	}
@@ -248,7 +250,7 @@ func (s *Store) ReturnLeases(ctx context.Context, leases map[string][]CursorKey)
 			workers, partitions, groups = append(workers, worker), append(partitions, c.PartitionID), append(groups, c.Group)
 		}
 	}
-	err = s.db.Do(ctx, "return leases", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.ForAll(s.db).Do(ctx, "return leases", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT * FROM queen.log_return_leases_v1($1, $2, $3, $4)`, workers, partitions, groups, lost)
 		if err == nil {
 			returned, err = pgx.CollectRows(rows, pgx.RowToStructByPos[ReturnedLease])

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -149,13 +150,13 @@ func TestCallsForTheCursorOfAnOpenApplicationAckStopWaiting(t *testing.T) {
 	writers := b.writers()
 	ctx := store.WithCursorWait(t.Context(), 10*time.Millisecond)
 	row := store.AckRow{PartitionID: b.busy, Group: group, Worker: "w-g", End: 1}
-	require.ErrorIs(t, failure(b.store.AckWhole(ctx, []store.AckRow{row}, true)), store.ErrLocked)
-	require.ErrorIs(t, failure(b.ackByHash(ctx, b.busy, group, "w-g", hashes(0), nil)), store.ErrLocked)
-	require.ErrorIs(t, failure(b.ackByHash(ctx, b.busy, group, "w-g", hashes(0), statuses(failed))), store.ErrLocked)
+	require.ErrorIs(t, failure(b.store.AckWhole(ctx, []store.AckRow{row}, true)), sqlcall.ErrLocked)
+	require.ErrorIs(t, failure(b.ackByHash(ctx, b.busy, group, "w-g", hashes(0), nil)), sqlcall.ErrLocked)
+	require.ErrorIs(t, failure(b.ackByHash(ctx, b.busy, group, "w-g", hashes(0), statuses(failed))), sqlcall.ErrLocked)
 
 	release := b.hold(`SELECT FROM queen.log_partitions FOR NO KEY UPDATE`)
 	for name, write := range writers {
-		require.ErrorIs(t, write(ctx), store.ErrLocked, "%s waits for the cursor before it locks a partition", name)
+		require.ErrorIs(t, write(ctx), sqlcall.ErrLocked, "%s waits for the cursor before it locks a partition", name)
 	}
 	release()
 	require.NoError(t, b.tx.Rollback(t.Context()))
@@ -168,7 +169,7 @@ func TestCallsForTheCursorOfAnOpenApplicationAckStopWaiting(t *testing.T) {
 		tx := b.application(pgx.ReadCommitted)
 		require.Empty(t, b.ackIn(tx, b.busy, group, "w-g", 1))
 		release()
-		require.ErrorIs(t, call.Wait(), store.ErrLocked, "%s meets a cursor that was locked after it began", name)
+		require.ErrorIs(t, call.Wait(), sqlcall.ErrLocked, "%s meets a cursor that was locked after it began", name)
 		require.NoError(t, tx.Rollback(t.Context()))
 	}
 }
@@ -200,7 +201,7 @@ func TestOperatorsReleaseTheirLocksWhileAnApplicationAckIsOpen(t *testing.T) {
 			t.Parallel()
 			b, ctx := setupOpenAck(t, 0, 1), t.Context()
 			var call errgroup.Group
-			call.Go(func() error { return operate(ctx, store.NewStrict(b.db, false), b.busyName) })
+			call.Go(func() error { return operate(ctx, store.New(b.db), b.busyName) })
 			b.waiting(1)
 			b.queued(segment("q", b.freeName, 4))
 			b.queued(segment("q", b.busyName, 4))

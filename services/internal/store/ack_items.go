@@ -110,7 +110,7 @@ func (s *Store) AckItems(ctx context.Context, a AckItems) (AckReport, error) {
 		}
 		call, args = `SELECT queen.log_ack_completed_v2($1, $2, $3, $7, $8, `+old+`)`, append(args, joined(a.Hashes), last)
 	} else {
-		c := columnsOf(a.Failures, s.keyring().Current())
+		c := columnsOf(a.Failures, s.db.Keys().Current())
 		args = append(args, split(a.Hashes), texts(a.Statuses), a.Offsets, c.Delays, c.Errors, c.Sealed)
 	}
 	v, err := s.ack(ctx, "ack", call, args...)

@@ -2,6 +2,7 @@ package store_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -62,7 +63,7 @@ func TestGeneration5ProceduresCountRepeatedIDs(t *testing.T) {
 	b.configure("q", `{"dedupWindowSeconds":0}`, true)
 	pid := b.queued(segment("q", "p", 9, 5, 5, 5, 5)).PartitionID
 	b.leased(pid, group, "w", 0, 3)
-	var raw store.RawJSON
+	var raw json.RawMessage
 	b.one([]any{&raw}, `SELECT queen.log_ack_by_hash_v1($1, $2, 'w', $3, '{completed,completed,completed,dlq,failed}')`,
 		pid, group, [][]byte{hash(9), hash(5), hash(5), hash(5), hash(77)})
 	got := object(t, raw)

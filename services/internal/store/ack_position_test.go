@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -123,7 +124,7 @@ func TestAckMultiRejectsMisalignedArrays(t *testing.T) {
 		return err
 	})
 	require.ErrorContains(t, err, "QACKM misaligned arrays")
-	require.Equal(t, store.Permanent, store.Classify(err))
+	require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err))
 }
 
 func TestRenewLease(t *testing.T) {

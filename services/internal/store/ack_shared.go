@@ -10,6 +10,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // The reasons for which a shared transaction leaves an ack out.
@@ -17,7 +19,7 @@ var (
 	// ErrSlowAck means that the ack needs a long search, and must be sent with AckItems.
 	ErrSlowAck = errors.New("the ack needs a transaction of its own")
 	// errCursorBusy has the SQLSTATE of a lock timeout, so that it is classified and reported like one.
-	errCursorBusy = markLocked(&pgconn.PgError{Severity: "ERROR", Code: "55P03", Message: "another transaction has locked the cursor"})
+	errCursorBusy = sqlcall.MarkLocked(&pgconn.PgError{Severity: "ERROR", Code: "55P03", Message: "another transaction has locked the cursor"})
 )
 
 // LeftOut returns ErrLocked or ErrSlowAck if AckShared did not try the ack, and nil otherwise.
@@ -57,7 +59,7 @@ func (s *Store) AckShared(ctx context.Context, acks []AckItems) ([]AckReport, er
 		if a.Old != nil {
 			r.Purged, r.IDs = fmt.Sprintf("[%d,%d)", a.Old.From, a.Old.To), a.Old.Hashes
 		}
-		r.failureColumns = columnsOf(a.Failures, s.keyring().Current())
+		r.failureColumns = columnsOf(a.Failures, s.db.Keys().Current())
 	}
 	body, err := json.Marshal(rows)
 	if err != nil {
@@ -69,7 +71,7 @@ func (s *Store) AckShared(ctx context.Context, acks []AckItems) ([]AckReport, er
 	}
 	var results []ackResult
 	if err := json.Unmarshal(text, &results); err != nil || len(results) != len(acks) {
-		return nil, fmt.Errorf("shared ack: %d results for %d acks: %w", len(results), len(acks), errors.Join(errUnreadable, err))
+		return nil, fmt.Errorf("shared ack: %d results for %d acks: %w", len(results), len(acks), errors.Join(sqlcall.ErrUnreadable, err))
 	}
 	reports := make([]AckReport, len(results))
 	for i := range results {
@@ -101,7 +103,7 @@ func (s *Store) DLQShared(ctx context.Context, letters []DeadLetter) ([]DLQOutco
 		}
 	}
 	for {
-		text, err := s.rawJSON(ctx, "shared dead-letter", `SELECT queen.log_dlq_shared_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`,
+		text, err := sqlcall.ForAll(s.db).JSON(ctx, "shared dead-letter", `SELECT queen.log_dlq_shared_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`,
 			pids, groups, workers, offsets, ids, txns, payloads, reasons, keys, causes, headers, sealed, errorCauses)
 		if err != nil {
 			return nil, err
@@ -113,9 +115,9 @@ func (s *Store) DLQShared(ctx context.Context, letters []DeadLetter) ([]DLQOutco
 		if err = json.Unmarshal(text, &out); err == nil && len(out.Results) == n {
 			return out.Results, nil
 		}
-		key := s.keyring().Current()
+		key := s.db.Keys().Current()
 		if err != nil || key == nil || len(out.Encrypt) == 0 {
-			return nil, fmt.Errorf("shared dead-letter: %w", errors.Join(errUnreadable, err))
+			return nil, fmt.Errorf("shared dead-letter: %w", errors.Join(sqlcall.ErrUnreadable, err))
 		}
 		for _, i := range out.Encrypt {
 			keys[i], payloads[i] = key.ID(), string(key.Seal(nil, letters[i].Payload))
@@ -143,7 +145,7 @@ func (s *Store) SpanSegments(ctx context.Context, spans []PartitionSpan) (found 
 	for i, span := range spans {
 		pids[i], firsts[i], lasts[i] = span.PartitionID, span.From, span.To-1
 	}
-	err = s.db.Do(ctx, "read segments", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.ForAll(s.db).Do(ctx, "read segments", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_bases, r_ends, r_blobs FROM queen.log_span_segments_v1($1, $2, $3, $4)`, pids, firsts, lasts, spanBytes)
 		if err != nil {
 			return err

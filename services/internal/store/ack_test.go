@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -169,7 +170,7 @@ func TestAckByHashRejectsMisalignedArrays(t *testing.T) {
 	pid := b.partition()
 	_, err := b.ackByHash(t.Context(), pid, group, "", hashes(1, 2), statuses(ok))
 	require.ErrorContains(t, err, "QACK misaligned arrays")
-	require.Equal(t, store.Permanent, store.Classify(err))
+	require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err))
 }
 
 func TestAckWithoutALease(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // AckRow acknowledges one whole batch in AckWhole.
@@ -52,7 +54,7 @@ func ackWhole(rows []AckRow, wait bool) ackCall {
 		outcomes: func() ([]AckOutcome, error) {
 			var v ackResult
 			if err := json.Unmarshal(text, &v); err != nil {
-				return nil, fmt.Errorf("ack batch: %w: %w", errUnreadable, err)
+				return nil, fmt.Errorf("ack batch: %w: %w", sqlcall.ErrUnreadable, err)
 			}
 			return []AckOutcome{released(v)}, nil
 		},
@@ -91,7 +93,7 @@ type multiAckResult struct {
 // outcomes takes the number of messages in each row.
 func (r *multiAckResult) outcomes(counts []int32) ([]AckOutcome, error) {
 	if len(r.reasons) != len(counts) || len(r.skipped) != len(counts) {
-		return nil, fmt.Errorf("ack batch: %w: %d results for %d rows", errUnreadable, len(r.reasons), len(counts))
+		return nil, fmt.Errorf("ack batch: %w: %d results for %d rows", sqlcall.ErrUnreadable, len(r.reasons), len(counts))
 	}
 	out := make([]AckOutcome, len(counts))
 	for i, reason := range r.reasons {

@@ -2,6 +2,7 @@ package store_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"testing"
 	"time"
@@ -288,7 +289,7 @@ func TestACursorThatMovesDuringTheSearch(t *testing.T) {
 			pid := b.partition()
 			b.cursorAt(pid, group, 0)
 			b.exec(`UPDATE queen.log_consumers SET ` + c.seen)
-			var raw store.RawJSON
+			var raw json.RawMessage
 			require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 				ids := make([][]byte, len(c.acked))
 				for i, id := range c.acked {

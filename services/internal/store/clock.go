@@ -8,12 +8,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/queenmq/queen/services/internal/cron"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // RepairGroupTimes repairs up to limit search watermarks and as many subscriptions that were written
 // later than now (clock_repair_groups_v1). It returns their number and the database's time.
 func (s *Store) RepairGroupTimes(ctx context.Context, limit int) (rows int, now time.Time, err error) {
-	err = s.scanOne(ctx, "repair the times of groups", `SELECT queen.clock_repair_groups_v1($1), clock_timestamp()`, []any{limit}, &rows, &now)
+	err = sqlcall.ForAll(s.db).Row(ctx, "repair the times of groups", `SELECT queen.clock_repair_groups_v1($1), clock_timestamp()`, []any{limit}, &rows, &now)
 	return rows, now, err
 }
 
@@ -28,18 +29,18 @@ func (s *Store) RepairDeadlines(ctx context.Context, limit int, witness time.Tim
 	}
 	var cursors, schedules, timers, dead, usage, sqs int
 	err = errors.Join(
-		s.scanOne(ctx, "repair the times of cursors", `SELECT queen.clock_repair_cursors_v1($1)`, []any{limit}, &cursors),
+		sqlcall.ForAll(s.db).Row(ctx, "repair the times of cursors", `SELECT queen.clock_repair_cursors_v1($1)`, []any{limit}, &cursors),
 		s.repairSchedules(ctx, limit, &schedules),
-		s.scanOne(ctx, "repair the times of timers", `SELECT queen.clock_repair_timers_v1($1, $2)`, []any{limit, at}, &timers),
-		s.scanOne(ctx, "repair the times of dead letters", `SELECT queen.clock_repair_dead_letters_v1($1, $2)`, []any{limit, at}, &dead),
-		s.scanOne(ctx, "repair the times of usage", `SELECT queen.clock_repair_usage_v1($1)`, []any{limit}, &usage),
-		s.scanOne(ctx, "repair the times of SQS messages", `SELECT queen.clock_repair_sqs_v1($1)`, []any{limit}, &sqs),
+		sqlcall.ForAll(s.db).Row(ctx, "repair the times of timers", `SELECT queen.clock_repair_timers_v1($1, $2)`, []any{limit, at}, &timers),
+		sqlcall.ForAll(s.db).Row(ctx, "repair the times of dead letters", `SELECT queen.clock_repair_dead_letters_v1($1, $2)`, []any{limit, at}, &dead),
+		sqlcall.ForAll(s.db).Row(ctx, "repair the times of usage", `SELECT queen.clock_repair_usage_v1($1)`, []any{limit}, &usage),
+		sqlcall.ForAll(s.db).Row(ctx, "repair the times of SQS messages", `SELECT queen.clock_repair_sqs_v1($1)`, []any{limit}, &sqs),
 	)
 	return cursors + schedules + timers + dead + usage + sqs, err
 }
 
 func (s *Store) repairSchedules(ctx context.Context, limit int, repaired *int) error {
-	return s.db.Do(ctx, "repair the times of schedules", func(ctx context.Context, conn *pgx.Conn) error {
+	return sqlcall.ForAll(s.db).Do(ctx, "repair the times of schedules", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_cron, r_timezone, r_now FROM queen.clock_schedules_ahead_v1($1)`, limit)
 		if err != nil {
 			return err

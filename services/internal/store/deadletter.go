@@ -10,6 +10,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // DLQOutcome is the result of DLQHead. Error is the text for the client, and is set exactly when
@@ -34,7 +36,7 @@ func (s *Store) DLQHead(ctx context.Context, d DeadLetter) (DLQOutcome, error) {
 		return s.dlqHead(ctx, d, nil)
 	}
 	out, err := s.dlqSnapshot(ctx, d)
-	if key := s.keyring().Current(); key != nil && MustEncrypt(err) {
+	if key := s.db.Keys().Current(); key != nil && sqlcall.MustEncrypt(err) {
 		d.KeyID = key.ID()
 		return s.dlqHead(ctx, d, key.Seal(nil, d.Payload))
 	}
@@ -58,7 +60,7 @@ func (s *Store) dlqHead(ctx context.Context, d DeadLetter, payload []byte) (DLQO
 	if err != nil {
 		return DLQOutcome{}, err
 	}
-	text, err := s.rawJSON(ctx, "dead-letter",
+	text, err := sqlcall.ForAll(s.db).JSON(ctx, "dead-letter",
 		`SELECT queen.log_dlq_head_v3($1, $2, $3, $4, $5, $6, $7::text::jsonb, $8, NULLIF($9, ''), NULLIF($10, ''), NULLIF($11, '')::jsonb,
 			NULLIF($12, '')::jsonb, NULLIF($13, ''))`,
 		d.PartitionID, d.Group, d.Worker, d.Offset, d.MessageID, d.TransactionID, pgtype.Text{String: string(payload), Valid: !d.Gone},
@@ -68,7 +70,7 @@ func (s *Store) dlqHead(ctx context.Context, d DeadLetter, payload []byte) (DLQO
 	}
 	var out DLQOutcome
 	if err := json.Unmarshal(text, &out); err != nil {
-		return DLQOutcome{}, fmt.Errorf("dead-letter: %w: %w", errUnreadable, err)
+		return DLQOutcome{}, fmt.Errorf("dead-letter: %w: %w", sqlcall.ErrUnreadable, err)
 	}
 	return out, nil
 }
@@ -78,7 +80,7 @@ func (s *Store) dlqHead(ctx context.Context, d DeadLetter, payload []byte) (DLQO
 // string or document that is too large (54000).
 func rejectedByJSONB(err error) bool {
 	var pg *pgconn.PgError
-	return errors.As(err, &pg) && (class(pg) == "22" || class(pg) == "54")
+	return errors.As(err, &pg) && (strings.HasPrefix(pg.Code, "22") || strings.HasPrefix(pg.Code, "54"))
 }
 
 // storable replaces invalid UTF-8 and removes NUL bytes, which a text column rejects.

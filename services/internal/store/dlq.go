@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -10,11 +11,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/queenmq/queen/services/internal/headers"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // DLQFilter selects dead-lettered messages. Zero values do not filter.
 type DLQFilter struct {
-	Tenant        uuid.UUID
+	sqlcall.Scope
 	Queue         string
 	ConsumerGroup string
 	Partition     string
@@ -52,12 +54,12 @@ func (s *Store) dlqFilters(ctx context.Context, f DLQFilter, more func(filters))
 // DLQMessages lists dead letters, newest first (get_dlq_messages_v1). The default limit is 100. A
 // payload that jsonb could not hold is returned in its stored form, {"$raw": base64}, because the
 // original bytes could make the whole page unparsable. Encrypted payloads are decrypted.
-func (s *Store) DLQMessages(ctx context.Context, f DLQFilter) (RawJSON, error) {
+func (s *Store) DLQMessages(ctx context.Context, f DLQFilter) (json.RawMessage, error) {
 	body, err := s.dlqFilters(ctx, f, func(out filters) { out.page(f.Limit, f.Offset, f.After) })
 	if err != nil {
 		return nil, fmt.Errorf("list dead letters: %w", err)
 	}
-	doc, err := s.of(f.Tenant).rawJSON(ctx, "list dead letters", `SELECT queen.get_dlq_messages_v1($1)`, body)
+	doc, err := sqlcall.Within(s.db, f.Scope).JSON(ctx, "list dead letters", `SELECT queen.get_dlq_messages_v1($1)`, body)
 	if err != nil {
 		return nil, browseError(err)
 	}
@@ -66,13 +68,13 @@ func (s *Store) DLQMessages(ctx context.Context, f DLQFilter) (RawJSON, error) {
 
 // DLQSummary counts the dead letters that match f by queue, and the newest examine of them by cause
 // (get_dlq_summary_v1). f.Limit bounds both lists.
-func (s *Store) DLQSummary(ctx context.Context, f DLQFilter, examine int) (RawJSON, error) {
+func (s *Store) DLQSummary(ctx context.Context, f DLQFilter, examine int) (json.RawMessage, error) {
 	body, err := s.dlqFilters(ctx, f, nil)
 	if err != nil {
 		return nil, fmt.Errorf("summarise dead letters: %w", err)
 	}
 	return s.opening(causeField, "causes")(
-		s.of(f.Tenant).rawJSON(ctx, "summarise dead letters", `SELECT queen.get_dlq_summary_v1($1, $2, $3)`, body, f.Limit, examine))
+		sqlcall.Within(s.db, f.Scope).JSON(ctx, "summarise dead letters", `SELECT queen.get_dlq_summary_v1($1, $2, $3)`, body, f.Limit, examine))
 }
 
 // DLQCount counts the dead letters that match f (get_dlq_summary_v1).
@@ -81,7 +83,7 @@ func (s *Store) DLQCount(ctx context.Context, f DLQFilter) (n int64, err error) 
 	if err != nil {
 		return 0, fmt.Errorf("count dead letters: %w", err)
 	}
-	err = s.of(f.Tenant).scanOne(ctx, "count dead letters", `SELECT (queen.get_dlq_summary_v1($1, 0, 0) -> 'total')::BIGINT`, []any{body}, &n)
+	err = sqlcall.Within(s.db, f.Scope).Row(ctx, "count dead letters", `SELECT (queen.get_dlq_summary_v1($1, 0, 0) -> 'total')::BIGINT`, []any{body}, &n)
 	return n, err
 }
 
@@ -98,21 +100,21 @@ type Letter struct {
 // DLQLetter reads a dead letter by id (log_dlq_find_v2). It returns false if the tenant has no such
 // dead letter.
 func (s *Store) DLQLetter(ctx context.Context, tenant, id uuid.UUID) (Letter, bool, error) {
-	return s.of(tenant).findDeadLetter(ctx, id, nil, nil, tenant)
+	return s.findDeadLetter(ctx, sqlcall.For(s.db, tenant), id, nil, nil, tenant)
 }
 
 // DLQNewest reads the newest dead letter with a partition and transaction id (log_dlq_find_v2). It
 // returns a timer's dead letter only if there is no other.
 func (s *Store) DLQNewest(ctx context.Context, tenant, partition uuid.UUID, txn string) (Letter, bool, error) {
-	return s.of(tenant).findDeadLetter(ctx, nil, partition, txn, tenant)
+	return s.findDeadLetter(ctx, sqlcall.For(s.db, tenant), nil, partition, txn, tenant)
 }
 
 // findDeadLetter is the first step of a replay, whose client takes a missing dead letter for a
 // replayed one.
-func (s *Store) findDeadLetter(ctx context.Context, args ...any) (Letter, bool, error) {
+func (s *Store) findDeadLetter(ctx context.Context, caller sqlcall.Caller, args ...any) (Letter, bool, error) {
 	var l Letter
 	var sealed bool
-	err := s.confirmedIf(func() bool { return false }).scanOne(ctx, "read dead letter",
+	err := caller.ConfirmedIf(func() bool { return false }).Row(ctx, "read dead letter",
 		`SELECT r_id, r_queue, r_partition, r_group, r_txn, r_payload, r_headers, r_key_id IS NOT NULL FROM queen.log_dlq_find_v2($1, $2, $3, $4)`, args,
 		&l.ID, &l.Queue, &l.Partition, &l.Group, &l.TransactionID, &l.Payload, &l.Headers, &sealed)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -123,7 +125,7 @@ func (s *Store) findDeadLetter(ctx context.Context, args ...any) (Letter, bool, 
 	}
 	if err == nil {
 		if l.Headers, err = headers.Parse(l.Headers); err != nil {
-			err = fmt.Errorf("read dead letter: %w: %w", errUnreadable, err)
+			err = fmt.Errorf("read dead letter: %w: %w", sqlcall.ErrUnreadable, err)
 		}
 	}
 	return l, err == nil, err
@@ -134,9 +136,9 @@ func (s *Store) openSnapshot(stored []byte, sealed bool) ([]byte, error) {
 	if !sealed {
 		return DecodeSnapshot(restoreExponents(stored)), nil
 	}
-	payload, err := s.keyring().Open(nil, stored)
+	payload, err := s.db.Keys().Open(nil, stored)
 	if err != nil {
-		return nil, fmt.Errorf("read dead letter: %w: %w", errUnreadable, err)
+		return nil, fmt.Errorf("read dead letter: %w: %w", sqlcall.ErrUnreadable, err)
 	}
 	return payload, nil
 }
@@ -160,14 +162,14 @@ type Replayed struct {
 // DLQDelete deletes the dead letters of all groups for a partition and transaction id, and returns
 // their number (log_dlq_delete_v1).
 func (s *Store) DLQDelete(ctx context.Context, tenant, partition uuid.UUID, txn string) (n int64, err error) {
-	err = s.of(tenant).confirmed().scanOne(ctx, "delete dead letters", `SELECT queen.log_dlq_delete_v1($1, $2, $3)`, []any{partition, txn, tenant}, &n)
+	err = sqlcall.For(s.db, tenant).Confirmed().Row(ctx, "delete dead letters", `SELECT queen.log_dlq_delete_v1($1, $2, $3)`, []any{partition, txn, tenant}, &n)
 	return n, err
 }
 
 // DLQDeleteByID deletes one dead letter, and returns 0 if the tenant has none with this id
 // (log_dlq_delete_by_id_v1).
 func (s *Store) DLQDeleteByID(ctx context.Context, tenant, id uuid.UUID) (n int64, err error) {
-	err = s.of(tenant).confirmed().scanOne(ctx, "delete dead letter", `SELECT queen.log_dlq_delete_by_id_v1($1, $2)`, []any{id, tenant}, &n)
+	err = sqlcall.For(s.db, tenant).Confirmed().Row(ctx, "delete dead letter", `SELECT queen.log_dlq_delete_by_id_v1($1, $2)`, []any{id, tenant}, &n)
 	return n, err
 }
 
@@ -178,6 +180,6 @@ func (s *Store) DLQPurge(ctx context.Context, f DLQFilter, rows int) (n int64, e
 	if err != nil {
 		return 0, fmt.Errorf("purge dead letters: %w", err)
 	}
-	err = s.of(f.Tenant).confirmed().scanOne(ctx, "purge dead letters", `SELECT queen.log_dlq_purge_step_v1($1, $2)`, []any{body, rows}, &n)
+	err = sqlcall.For(s.db, f.Tenant).Confirmed().Row(ctx, "purge dead letters", `SELECT queen.log_dlq_purge_step_v1($1, $2)`, []any{body, rows}, &n)
 	return n, err
 }

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // FlagEphemeral is the switch of ephemeral queues. It is on unless it is stored.
@@ -19,19 +21,19 @@ type EphemeralDeclaration struct {
 
 // DeclareEphemeral stores the options of an ephemeral queue and returns its declaration
 // (eph_config_set_v1).
-func (s *Store) DeclareEphemeral(ctx context.Context, tenant uuid.UUID, queue string, options json.RawMessage) (RawJSON, error) {
-	return s.of(tenant).confirmed().rawJSON(ctx, "declare ephemeral queue", `SELECT queen.eph_config_set_v1($1, $2, $3::TEXT::JSONB)`, tenant.String(), queue, string(options))
+func (s *Store) DeclareEphemeral(ctx context.Context, tenant uuid.UUID, queue string, options json.RawMessage) (json.RawMessage, error) {
+	return sqlcall.For(s.db, tenant).Confirmed().JSON(ctx, "declare ephemeral queue", `SELECT queen.eph_config_set_v1($1, $2, $3::TEXT::JSONB)`, tenant.String(), queue, string(options))
 }
 
 // EphemeralOptions returns the stored options of a queue, or nil if it is not declared
 // (eph_config_get_v1).
 func (s *Store) EphemeralOptions(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error) {
-	return s.of(tenant).rawJSON(ctx, "read ephemeral queue", `SELECT queen.eph_config_get_v1($1, $2) -> 'options'`, tenant.String(), queue)
+	return sqlcall.For(s.db, tenant).JSON(ctx, "read ephemeral queue", `SELECT queen.eph_config_get_v1($1, $2) -> 'options'`, tenant.String(), queue)
 }
 
 // UndeclareEphemeral removes a declaration and reports whether there was one (eph_config_delete_v1).
 func (s *Store) UndeclareEphemeral(ctx context.Context, tenant uuid.UUID, queue string) (deleted bool, err error) {
-	err = s.of(tenant).confirmed().scanOne(ctx, "delete ephemeral queue", `SELECT (queen.eph_config_delete_v1($1, $2) -> 'deleted')::BOOLEAN`,
+	err = sqlcall.For(s.db, tenant).Confirmed().Row(ctx, "delete ephemeral queue", `SELECT (queen.eph_config_delete_v1($1, $2) -> 'deleted')::BOOLEAN`,
 		[]any{tenant.String(), queue}, &deleted)
 	return deleted, err
 }
@@ -45,7 +47,7 @@ type EphemeralPosition struct {
 // EphemeralDeclarations returns up to limit declarations of all tenants, and the position at which
 // the next page starts (eph_config_page_v1).
 func (s *Store) EphemeralDeclarations(ctx context.Context, after EphemeralPosition, limit int) (page []EphemeralDeclaration, next EphemeralPosition, err error) {
-	err = s.document(ctx, "read ephemeral queues", &page, `SELECT queen.eph_config_page_v1($1, $2, $3)`, after.tenant, after.queue, limit)
+	err = document(ctx, sqlcall.ForAll(s.db), "read ephemeral queues", &page, `SELECT queen.eph_config_page_v1($1, $2, $3)`, after.tenant, after.queue, limit)
 	if len(page) == 0 {
 		return nil, after, err
 	}
@@ -64,6 +66,6 @@ type EphemeralQuota struct {
 
 // EphemeralQuotas reads the grants of up to tenants tenants (eph_quota_list_v1).
 func (s *Store) EphemeralQuotas(ctx context.Context, tenants int) (quotas []EphemeralQuota, err error) {
-	err = s.document(ctx, "read ephemeral quotas", &quotas, `SELECT queen.eph_quota_list_v1($1)`, tenants)
+	err = document(ctx, sqlcall.ForAll(s.db), "read ephemeral quotas", &quotas, `SELECT queen.eph_quota_list_v1($1)`, tenants)
 	return quotas, err
 }

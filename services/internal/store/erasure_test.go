@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -175,7 +176,7 @@ func TestErasureWaitsForARefreshThatStillSawTheTenant(t *testing.T) {
 		for rows := int64(1); err == nil && rows > 0; {
 			rows, err = b.store.ErasureStep(ctx, tenant, 100)
 		}
-		require.ErrorIs(t, err, store.ErrLocked)
+		require.ErrorIs(t, err, sqlcall.ErrLocked)
 	})
 	b.finishErasure(tenant, 100)
 	require.Empty(t, b.rowsNaming([]string{tenant.String()}))

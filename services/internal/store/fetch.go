@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // FetchSegments limits the segments of one fetch, which would otherwise be very many if they are small.
@@ -77,7 +79,7 @@ func (s *Store) Fetch(ctx context.Context, tenant uuid.UUID, entries []FetchEntr
 	for i, e := range entries {
 		queues[i], partitions[i], offsets[i], sizes[i], ids[i] = e.Queue, e.Partition, e.Offset, e.MaxBytes, e.PartitionID
 	}
-	err = s.of(tenant).db.Do(ctx, "fetch", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.For(s.db, tenant).Do(ctx, "fetch", func(ctx context.Context, conn *pgx.Conn) error {
 		results, need = make([]Fetched, n), 0
 		rows, err := conn.Query(ctx, `SELECT r_ord - 1, r_kind, r_start, r_high, r_bytes,
 				COALESCE(r_base, 0), COALESCE(r_end, 0), COALESCE(r_created_at, ''), COALESCE(r_key_id, ''), r_blob, r_pid
@@ -114,7 +116,7 @@ func (s *Store) ProbeFetches(ctx context.Context, positions []FetchPosition) (fo
 	for i, p := range positions {
 		tenants[i], queues[i], partitions[i], offsets[i], ids[i] = p.Tenant, p.Queue, p.Partition, p.Offset, p.PartitionID
 	}
-	err = s.of(tenants...).scanOne(ctx, "probe fetches", `SELECT queen.log_fetch_probe_v2($1, $2, $3, $4, $5)`,
+	err = sqlcall.For(s.db, tenants...).Row(ctx, "probe fetches", `SELECT queen.log_fetch_probe_v2($1, $2, $3, $4, $5)`,
 		[]any{tenants, queues, partitions, offsets, ids}, &found)
 	for i := range found {
 		found[i]--
@@ -138,14 +140,14 @@ const safeTimeMargin = 5 * time.Second
 // time, before which all writes are visible. The safe time is read first, in its own statement
 // (log_safe_time_v1), so that earlier writes have committed by the time the tables are read. floor
 // is its minimum distance from now when other sessions' start times are hidden.
-func (s *Store) PartitionsChanged(ctx context.Context, tenant uuid.UUID, entries []ChangedEntry, floor time.Duration) (RawJSON, error) {
+func (s *Store) PartitionsChanged(ctx context.Context, tenant uuid.UUID, entries []ChangedEntry, floor time.Duration) (json.RawMessage, error) {
 	const name = "list changed partitions"
 	doc, err := json.Marshal(entries)
 	if err != nil {
 		return nil, fmt.Errorf("%s: write the entries: %w", name, err)
 	}
 	var out []byte
-	err = s.of(tenant).db.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.For(s.db, tenant).Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
 		var safe time.Time
 		var degraded bool
 		err := conn.QueryRow(ctx, `SELECT r_at, r_degraded FROM queen.log_safe_time_v1($1)`, floor.Milliseconds()).Scan(&safe, &degraded)

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // Flag is the key of an operator's flag in queen.system_state, whose value is an
@@ -25,7 +27,7 @@ const (
 // Flags reads the given flags. Flags that are not stored, or not stored as a boolean, are omitted.
 func (s *Store) Flags(ctx context.Context, flags ...Flag) (map[Flag]bool, error) {
 	recorded := make(map[Flag]bool, len(flags))
-	err := s.db.Do(ctx, "read flags", func(ctx context.Context, conn *pgx.Conn) error {
+	err := sqlcall.ForAll(s.db).Do(ctx, "read flags", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT key, (value -> 'enabled')::BOOLEAN FROM queen.system_state
 			WHERE key = ANY ($1) AND jsonb_typeof(value -> 'enabled') = 'boolean'`, flags)
 		if err != nil {
@@ -55,7 +57,7 @@ func (s *Store) SetFlags(ctx context.Context, flags map[Flag]bool) error {
 	for i, key := range keys {
 		values[i] = flags[key]
 	}
-	err := s.confirmed().db.Do(ctx, "set flags", func(ctx context.Context, conn *pgx.Conn) error {
+	err := sqlcall.ForAll(s.db).Confirmed().Do(ctx, "set flags", func(ctx context.Context, conn *pgx.Conn) error {
 		// A server that has stalled would run a single statement later, after the caller has reported a failure.
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			_, err := tx.Exec(ctx, call, keys, values)

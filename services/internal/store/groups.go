@@ -2,10 +2,13 @@ package store
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // GroupStepLanes is the number of partitions in one step of a seek or a group deletion. It keeps
@@ -15,7 +18,7 @@ const GroupStepLanes = 5000
 // GroupStep is the progress of a seek or a group deletion. The zero value starts one.
 type GroupStep struct {
 	// Answer is the response to send if this was the last step.
-	Answer RawJSON
+	Answer json.RawMessage
 	// More reports that another step is needed.
 	More bool
 
@@ -47,22 +50,22 @@ func (to SeekTo) args() (end bool, at pgtype.Timestamptz) {
 // Each step commits separately, so a later failure does not undo it.
 func (s *Store) SeekStep(ctx context.Context, tenant uuid.UUID, queue, group string, to SeekTo, step GroupStep) (GroupStep, error) {
 	end, at := to.args()
-	return s.of(tenant).groupStep(ctx, "seek", `SELECT r_after, r_done, r_answer FROM queen.log_seek_step_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
+	return groupStep(ctx, sqlcall.For(s.db, tenant), "seek", `SELECT r_after, r_done, r_answer FROM queen.log_seek_step_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
 		group, queue, end, at, tenant, step.after, GroupStepLanes, step.done)
 }
 
 // SeekPartition moves the cursor of a group in one partition (log_seek_partition_v1).
-func (s *Store) SeekPartition(ctx context.Context, tenant uuid.UUID, queue, partition, group string, to SeekTo) (RawJSON, error) {
+func (s *Store) SeekPartition(ctx context.Context, tenant uuid.UUID, queue, partition, group string, to SeekTo) (json.RawMessage, error) {
 	end, at := to.args()
-	return s.of(tenant).operationJSON(ctx, "seek partition", `SELECT queen.log_seek_partition_v1($1, $2, $3, $4, $5, $6, $7)`,
+	return sqlcall.For(s.db, tenant).OperationJSON(ctx, "seek partition", `SELECT queen.log_seek_partition_v1($1, $2, $3, $4, $5, $6, $7)`,
 		group, queue, partition, end, at, tenant, to.Offset)
 }
 
 // PreviewSeek reports what a seek would do in one partition or, if partition is nil, in the whole
 // queue (log_seek_preview_v1).
-func (s *Store) PreviewSeek(ctx context.Context, tenant uuid.UUID, queue string, partition *string, group string, to SeekTo) (RawJSON, error) {
+func (s *Store) PreviewSeek(ctx context.Context, tenant uuid.UUID, queue string, partition *string, group string, to SeekTo) (json.RawMessage, error) {
 	end, at := to.args()
-	return s.of(tenant).rawJSON(ctx, "preview seek", `SELECT queen.log_seek_preview_v1($1, $2, $3, $4, $5, $6, $7)`,
+	return sqlcall.For(s.db, tenant).JSON(ctx, "preview seek", `SELECT queen.log_seek_preview_v1($1, $2, $3, $4, $5, $6, $7)`,
 		tenant, queue, partition, group, end, at, to.Offset)
 }
 
@@ -70,7 +73,7 @@ func (s *Store) PreviewSeek(ctx context.Context, tenant uuid.UUID, queue string,
 // (log_group_queues_v1).
 func (s *Store) GroupQueues(ctx context.Context, tenant uuid.UUID, group string) ([]string, error) {
 	var queues []string
-	err := s.of(tenant).scanOne(ctx, "list queues of group",
+	err := sqlcall.For(s.db, tenant).Row(ctx, "list queues of group",
 		`SELECT COALESCE(array_agg(r_queue), '{}') FROM queen.log_group_queues_v1($1, $2)`, []any{group, tenant}, &queues)
 	return queues, err
 }
@@ -89,15 +92,15 @@ func (s *Store) DeleteGroupStep(ctx context.Context, tenant uuid.UUID, queue, gr
 }
 
 func (s *Store) deleteGroupStep(ctx context.Context, tenant uuid.UUID, queue *string, group string, metadata bool, step GroupStep) (GroupStep, error) {
-	return s.of(tenant).groupStep(ctx, "delete group", `SELECT r_after, r_done, r_answer FROM queen.log_delete_group_step_v1($1, $2, $3, $4, $5, $6, $7)`,
+	return groupStep(ctx, sqlcall.For(s.db, tenant), "delete group", `SELECT r_after, r_done, r_answer FROM queen.log_delete_group_step_v1($1, $2, $3, $4, $5, $6, $7)`,
 		group, queue, metadata, tenant, step.after, GroupStepLanes, step.done)
 }
 
-func (s *Store) groupStep(ctx context.Context, name, call string, args ...any) (GroupStep, error) {
+func groupStep(ctx context.Context, caller sqlcall.Caller, name, call string, args ...any) (GroupStep, error) {
 	var next GroupStep
 	var after *uuid.UUID
 	var out []byte
-	if err := s.scanOperation(ctx, name, call, args, &after, &next.done, &out); err != nil {
+	if err := caller.Operation(ctx, name, call, args, &after, &next.done, &out); err != nil {
 		return GroupStep{}, err
 	}
 	next.Answer = out
@@ -109,6 +112,6 @@ func (s *Store) groupStep(ctx context.Context, name, call string, args ...any) (
 
 // Subscribe sets where a group starts in partitions that it has not read yet
 // (update_consumer_group_subscription_v1).
-func (s *Store) Subscribe(ctx context.Context, tenant uuid.UUID, group string, at time.Time) (RawJSON, error) {
-	return s.of(tenant).confirmed().rawJSON(ctx, "set subscription", `SELECT queen.update_consumer_group_subscription_v1($1, $2, $3)`, group, at, tenant)
+func (s *Store) Subscribe(ctx context.Context, tenant uuid.UUID, group string, at time.Time) (json.RawMessage, error) {
+	return sqlcall.For(s.db, tenant).Confirmed().JSON(ctx, "set subscription", `SELECT queen.update_consumer_group_subscription_v1($1, $2, $3)`, group, at, tenant)
 }

@@ -2,21 +2,24 @@ package store
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // Groups lists the groups of a tenant, one element for each group and queue
 // (get_consumer_groups_v4).
-func (s *Store) Groups(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
-	return s.of(tenant).rawJSON(ctx, "list groups", `SELECT queen.get_consumer_groups_v4($1)`, tenant)
+func (s *Store) Groups(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error) {
+	return sqlcall.Within(s.db, scope).JSON(ctx, "list groups", `SELECT queen.get_consumer_groups_v4($1)`, scope.Tenant)
 }
 
 // LaggingLanes lists up to limit partition cursors whose next message has waited longer than
 // seconds, longest wait first (log_lagging_list_v1).
-func (s *Store) LaggingLanes(ctx context.Context, tenant uuid.UUID, seconds, limit int) (RawJSON, error) {
-	return s.of(tenant).rawJSON(ctx, "list lagging lanes", `SELECT queen.log_lagging_list_v1($1, $2, $3)`, seconds, tenant, limit)
+func (s *Store) LaggingLanes(ctx context.Context, scope sqlcall.Scope, seconds, limit int) (json.RawMessage, error) {
+	return sqlcall.Within(s.db, scope).JSON(ctx, "list lagging lanes", `SELECT queen.log_lagging_list_v1($1, $2, $3)`, seconds, scope.Tenant, limit)
 }
 
 // GroupPage selects cursors of one group, in the order of queue and partition.
@@ -28,16 +31,16 @@ type GroupPage struct {
 }
 
 // GroupDetails lists a group's cursors by queue (log_group_details_v1).
-func (s *Store) GroupDetails(ctx context.Context, tenant uuid.UUID, p GroupPage) (RawJSON, error) {
-	return s.of(tenant).rawJSON(ctx, "read group", `SELECT queen.log_group_details_v1($1, $2, NULLIF($3, ''), NULLIF($4, ''), $5)`,
-		p.Group, tenant, p.Queue, p.After, p.Limit)
+func (s *Store) GroupDetails(ctx context.Context, scope sqlcall.Scope, p GroupPage) (json.RawMessage, error) {
+	return sqlcall.Within(s.db, scope).JSON(ctx, "read group", `SELECT queen.log_group_details_v1($1, $2, NULLIF($3, ''), NULLIF($4, ''), $5)`,
+		p.Group, scope.Tenant, p.Queue, p.After, p.Limit)
 }
 
 // CursorPage lists a page of a group's positions in a queue (log_position_page_v1). An empty state
 // does not filter.
-func (s *Store) CursorPage(ctx context.Context, tenant uuid.UUID, queue, group, state string, p SortedPage) (RawJSON, error) {
+func (s *Store) CursorPage(ctx context.Context, tenant uuid.UUID, queue, group, state string, p SortedPage) (json.RawMessage, error) {
 	return s.opening(lastErrorField, "cursors")(
-		s.of(tenant).rawJSON(ctx, "list cursors", `SELECT queen.log_position_page_v1($1, $2, $3, NULLIF($4, ''), $5, $6, NULLIF($7, ''), $8)`,
+		sqlcall.For(s.db, tenant).JSON(ctx, "list cursors", `SELECT queen.log_position_page_v1($1, $2, $3, NULLIF($4, ''), $5, $6, NULLIF($7, ''), $8)`,
 			tenant, queue, group, state, p.Sort, p.Rank, p.After, p.Limit))
 }
 
@@ -69,7 +72,7 @@ type GroupSummary struct {
 // GroupSummaries returns the groups of one queue or, if queue is empty, of all queues, in no order
 // (log_group_summaries_v1). It reads every cursor of those queues.
 func (s *Store) GroupSummaries(ctx context.Context, tenant uuid.UUID, queue string) (groups []GroupSummary, err error) {
-	err = s.of(tenant).scanOne(ctx, "sum groups", `SELECT queen.log_group_summaries_v1($1, NULLIF($2, ''))`, []any{tenant, queue}, &groups)
+	err = sqlcall.For(s.db, tenant).Row(ctx, "sum groups", `SELECT queen.log_group_summaries_v1($1, NULLIF($2, ''))`, []any{tenant, queue}, &groups)
 	return groups, err
 }
 
@@ -88,7 +91,7 @@ type SQSSummary struct {
 
 // TenantHasSQS reports whether a tenant has an SQS queue (tenant_has_sqs_v1).
 func (s *Store) TenantHasSQS(ctx context.Context, tenant uuid.UUID) (has bool, err error) {
-	err = s.of(tenant).scanOne(ctx, "find an SQS queue of a tenant", `SELECT queen.tenant_has_sqs_v1($1)`, []any{tenant}, &has)
+	err = sqlcall.For(s.db, tenant).Row(ctx, "find an SQS queue of a tenant", `SELECT queen.tenant_has_sqs_v1($1)`, []any{tenant}, &has)
 	return has, err
 }
 
@@ -107,7 +110,7 @@ type Poll struct {
 // RecordPolls stores the times of polls (consumer_polls_record_v1).
 func (s *Store) RecordPolls(ctx context.Context, polls []Poll) error {
 	tenants := values(polls, func(p Poll) uuid.UUID { return p.Tenant })
-	return s.of(tenants...).scanOne(ctx, "record polls", `SELECT FROM queen.consumer_polls_record_v1($1, $2, $3, $4, $5, $6)`, []any{
+	return sqlcall.For(s.db, tenants...).Row(ctx, "record polls", `SELECT FROM queen.consumer_polls_record_v1($1, $2, $3, $4, $5, $6)`, []any{
 		tenants,
 		values(polls, func(p Poll) string { return p.Group }),
 		values(polls, func(p Poll) string { return p.Queue }),
@@ -119,5 +122,5 @@ func (s *Store) RecordPolls(ctx context.Context, polls []Poll) error {
 
 // PurgePolls deletes the times of old polls (consumer_polls_purge_v1).
 func (s *Store) PurgePolls(ctx context.Context) error {
-	return s.scanOne(ctx, "purge polls", `SELECT FROM queen.consumer_polls_purge_v1()`, nil)
+	return sqlcall.ForAll(s.db).Row(ctx, "purge polls", `SELECT FROM queen.consumer_polls_purge_v1()`, nil)
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 const (
@@ -24,34 +26,34 @@ type Scope struct {
 
 // Pause stops deliveries until the given time, or until a resume if that is zero (log_pause_v1). For
 // an unknown queue the result is an object with the key "error".
-func (s *Store) Pause(ctx context.Context, at Scope, until time.Time) (RawJSON, error) {
+func (s *Store) Pause(ctx context.Context, at Scope, until time.Time) (json.RawMessage, error) {
 	var end *time.Time
 	if !until.IsZero() {
 		end = &until
 	}
-	return s.of(at.Tenant).confirmed().rawJSON(ctx, "pause", `SELECT queen.log_pause_v1($1, $2, NULLIF($3, ''), $4, $5)`,
+	return sqlcall.For(s.db, at.Tenant).Confirmed().JSON(ctx, "pause", `SELECT queen.log_pause_v1($1, $2, NULLIF($3, ''), $4, $5)`,
 		at.Group, at.Queue, at.Partition, end, at.Tenant)
 }
 
 // ResumePartition ends the pause, the halt and the retry delay of one partition
 // (log_resume_partition_v1). For an unknown queue or partition the result is an object with the key
 // "error".
-func (s *Store) ResumePartition(ctx context.Context, at Scope) (RawJSON, error) {
-	return s.of(at.Tenant).confirmed().rawJSON(ctx, "resume partition", `SELECT queen.log_resume_partition_v1($1, $2, $3, $4)`,
+func (s *Store) ResumePartition(ctx context.Context, at Scope) (json.RawMessage, error) {
+	return sqlcall.For(s.db, at.Tenant).Confirmed().JSON(ctx, "resume partition", `SELECT queen.log_resume_partition_v1($1, $2, $3, $4)`,
 		at.Group, at.Queue, at.Partition, at.Tenant)
 }
 
 // ResumeStep ends the halts of a group in the next page of a queue's partitions, and in the last step
 // also the group's pause (log_resume_step_v1). Each step commits separately.
 func (s *Store) ResumeStep(ctx context.Context, at Scope, step GroupStep) (GroupStep, error) {
-	return s.of(at.Tenant).groupStep(ctx, "resume", `SELECT r_after, r_done, r_answer FROM queen.log_resume_step_v1($1, $2, $3, $4, $5, $6)`,
+	return groupStep(ctx, sqlcall.For(s.db, at.Tenant), "resume", `SELECT r_after, r_done, r_answer FROM queen.log_resume_step_v1($1, $2, $3, $4, $5, $6)`,
 		at.Group, at.Queue, at.Tenant, step.after, GroupStepLanes, step.done)
 }
 
 // PurgePauses deletes the pauses of all tenants that have ended (log_purge_pauses_v1).
 func (s *Store) PurgePauses(ctx context.Context) error {
 	for deleted := pausePurgeRows; deleted == pausePurgeRows; {
-		err := s.scanOne(ctx, "purge pauses", `SELECT queen.log_purge_pauses_v1($1, $2)`, []any{pauseGrace, pausePurgeRows}, &deleted)
+		err := sqlcall.ForAll(s.db).Row(ctx, "purge pauses", `SELECT queen.log_purge_pauses_v1($1, $2)`, []any{pauseGrace, pausePurgeRows}, &deleted)
 		if err != nil {
 			return err
 		}
@@ -94,7 +96,7 @@ type StuckPartition struct {
 
 // Stuck lists a group's held partitions by name (log_stuck_v1). It returns false for an unknown queue.
 func (s *Store) Stuck(ctx context.Context, f StuckFilter) (StuckPage, bool, error) {
-	doc, err := s.opening(lastErrorField, "partitions")(s.of(f.Tenant).rawJSON(ctx, "list stuck partitions",
+	doc, err := s.opening(lastErrorField, "partitions")(sqlcall.For(s.db, f.Tenant).JSON(ctx, "list stuck partitions",
 		`SELECT queen.log_stuck_v1($1, $2, $3, NULLIF($4, ''), NULLIF($5, ''), NULLIF($6, ''), $7, $8)`,
 		f.Group, f.Queue, f.Tenant, f.State, f.Partition, f.After, f.Limit, f.Offset))
 	if doc == nil || err != nil {
@@ -102,7 +104,7 @@ func (s *Store) Stuck(ctx context.Context, f StuckFilter) (StuckPage, bool, erro
 	}
 	var page StuckPage
 	if err := json.Unmarshal(doc, &page); err != nil {
-		return StuckPage{}, false, fmt.Errorf("list stuck partitions: %w: %w", errUnreadable, err)
+		return StuckPage{}, false, fmt.Errorf("list stuck partitions: %w: %w", sqlcall.ErrUnreadable, err)
 	}
 	return page, true, nil
 }
@@ -119,7 +121,7 @@ type Head struct {
 // (log_skip_begin_v1). It changes nothing if offset is given and is not that of the head.
 func (s *Store) BeginSkip(ctx context.Context, at Scope, offset *int64) (Head, error) {
 	var h Head
-	err := s.of(at.Tenant).scanOperation(ctx, "begin skip",
+	err := sqlcall.For(s.db, at.Tenant).Operation(ctx, "begin skip",
 		`SELECT COALESCE(r_missing, ''), r_pid, r_offset, COALESCE(r_error, '') FROM queen.log_skip_begin_v1($1, $2, $3, $4, $5)`,
 		[]any{at.Group, at.Queue, at.Partition, offset, at.Tenant}, &h.Missing, &h.PartitionID, &h.Offset, &h.LastError)
 	return h, err
@@ -128,5 +130,5 @@ func (s *Store) BeginSkip(ctx context.Context, at Scope, offset *int64) (Head, e
 // EndSkip records that a skip has moved a cursor, so that brokers without a hint find the partition
 // (log_skip_end_v1).
 func (s *Store) EndSkip(ctx context.Context, at Scope) error {
-	return s.of(at.Tenant).confirmed().scanOne(ctx, "end skip", `SELECT queen.log_skip_end_v1($1, $2, $3)`, []any{at.Group, at.Queue, at.Tenant}, nil)
+	return sqlcall.For(s.db, at.Tenant).Confirmed().Row(ctx, "end skip", `SELECT queen.log_skip_end_v1($1, $2, $3)`, []any{at.Group, at.Queue, at.Tenant}, nil)
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // Waits maps the names of held partitions to the time until their holds end.
@@ -26,7 +28,7 @@ func (w *Waits) set(partition string, us int64) {
 // including leased ones, and held ones whose hold ends within ahead (log_hotlist_reseed_v2). It
 // returns ids above after in ascending order; start with uuid.Nil.
 func (s *Store) HotlistRescan(ctx context.Context, r HotlistRing, after uuid.UUID, limit int, ahead time.Duration) (refs []PartitionRef, waits Waits, err error) {
-	err = s.of(r.Tenant).db.Do(ctx, "reseed hot list", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.For(s.db, r.Tenant).Do(ctx, "reseed hot list", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_id, r_name, COALESCE(r_wait_us, 0) FROM queen.log_hotlist_reseed_v2($1, $2, $3, $4, $5, $6)`,
 			r.Queue, r.Group, after, limit, r.Tenant, secondsUp(ahead))
 		if err != nil {
@@ -94,7 +96,7 @@ func (s *Store) HotlistWatch(
 	for i, push := range known {
 		ids[i], offsets[i] = push.PartitionID, push.LastOffset
 	}
-	err = ofEach(s, rings, func(r *HotlistRing) uuid.UUID { return r.Tenant }).db.Do(ctx, "watch hot list", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.ForEach(s.db, rings, func(r *HotlistRing) uuid.UUID { return r.Tenant }).Do(ctx, "watch hot list", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_age, r_moved_at, r_delay, r_window, COALESCE(r_paused_for, '0'), r_ids, r_names, r_waits_us
 			FROM queen.log_hotlist_watch_v2($1, $2, $3, $4, $5, NULL, NULL, $6, $7, $8)`,
 			append(recentArgs(rings, within, limit), secondsUp(ahead), ids, offsets)...)
@@ -133,7 +135,7 @@ func scanRingState(row pgx.CollectableRow) (s HotlistSight, err error) {
 // partition's last offset (log_hotlist_unleased_v1).
 func (s *Store) HotlistUnleased(ctx context.Context, keys []LaneGroup) (positions []int, err error) {
 	tenants, queues, partitions, groups := keyColumns(keys)
-	err = s.of(tenants...).scanOne(ctx, "check leases", `SELECT queen.log_hotlist_unleased_v1($1, $2, $3, $4)`,
+	err = sqlcall.For(s.db, tenants...).Row(ctx, "check leases", `SELECT queen.log_hotlist_unleased_v1($1, $2, $3, $4)`,
 		[]any{tenants, queues, partitions, groups}, &positions)
 	return positions, err
 }

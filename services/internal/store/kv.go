@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // KVBadRequest is the KVRefused reason for invalid operations that have no more specific reason.
@@ -55,20 +57,20 @@ func (e *KVPrecondition) Unwrap() error { return e.cause }
 // KVApply applies one tenant's operations atomically (kv_apply_v1). ops is a JSON array, and the
 // result is an array with one element per operation. Invalid operations return *KVRefused, and a
 // required write that was not applied returns *KVPrecondition.
-func (s *Store) KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (RawJSON, error) {
+func (s *Store) KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
 	return s.kvOperations(ctx, `SELECT queen.kv_apply_v1($1, $2)`, tenant, ops)
 }
 
 // KVTogether is like KVApply for a batch of operations from several callers (kv_together_v1). It
 // waits only briefly for a locked key. After any error the operations must be retried one by one.
-func (s *Store) KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (RawJSON, error) {
+func (s *Store) KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
 	return s.kvOperations(ctx, `SELECT queen.kv_together_v1($1, $2)`, tenant, ops)
 }
 
-func (s *Store) kvOperations(ctx context.Context, call string, tenant uuid.UUID, ops json.RawMessage) (RawJSON, error) {
+func (s *Store) kvOperations(ctx context.Context, call string, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
 	var out []byte
-	s = s.of(tenant).confirmedIf(func() bool { return noWriteApplied(out) })
-	if err := s.scanOne(ctx, "key/value operations", call, []any{[]byte(ops), tenant}, &out); err != nil {
+	caller := sqlcall.For(s.db, tenant).ConfirmedIf(func() bool { return noWriteApplied(out) })
+	if err := caller.Row(ctx, "key/value operations", call, []any{[]byte(ops), tenant}, &out); err != nil {
 		return nil, kvError(err)
 	}
 	return out, nil
@@ -105,19 +107,19 @@ type KVPage struct {
 
 // KVList returns one page of a namespace for the console (kv_list_v1). A malformed namespace
 // returns *KVRefused.
-func (s *Store) KVList(ctx context.Context, tenant uuid.UUID, p KVPage) (RawJSON, error) {
+func (s *Store) KVList(ctx context.Context, tenant uuid.UUID, p KVPage) (json.RawMessage, error) {
 	var limit *int
 	if p.Limit != 0 {
 		limit = &p.Limit
 	}
-	out, err := s.of(tenant).rawJSON(ctx, "list keys", `SELECT queen.kv_list_v1($1, $2, $3, $4, $5, $6, $7)`,
+	out, err := sqlcall.For(s.db, tenant).JSON(ctx, "list keys", `SELECT queen.kv_list_v1($1, $2, $3, $4, $5, $6, $7)`,
 		tenant, p.Namespace, p.Prefix, p.After, limit, p.KeysOnly, p.IncludeExpired)
 	return out, kvError(err)
 }
 
 // KVNamespaces lists a tenant's namespaces with their row counts (kv_namespaces_v1).
-func (s *Store) KVNamespaces(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
-	out, err := s.of(tenant).rawJSON(ctx, "list namespaces", `SELECT queen.kv_namespaces_v1($1)`, tenant)
+func (s *Store) KVNamespaces(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error) {
+	out, err := sqlcall.Within(s.db, scope).JSON(ctx, "list namespaces", `SELECT queen.kv_namespaces_v1($1)`, scope.Tenant)
 	return out, kvError(err)
 }
 

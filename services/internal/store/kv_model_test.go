@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"pgregory.net/rapid"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -167,7 +168,7 @@ func TestKVTogetherGivesUpOnLockedKey(t *testing.T) {
 			}
 			_, err := b.store.KVTogether(ctx, store.DefaultTenant(), ops)
 			require.Equal(t, "55P03", sqlState(t, err))
-			require.False(t, store.Ambiguous(err))
+			require.False(t, sqlcall.Ambiguous(err))
 			return nil
 		})
 	}))

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // KVQuota holds a tenant's limits and its last measured usage. A nil limit means unlimited.
@@ -27,7 +29,7 @@ type KVQuota struct {
 // a quota come first, then those closest to a limit.
 func (s *Store) KVQuotas(ctx context.Context, tenants int) ([]KVQuota, error) {
 	var quotas []KVQuota
-	err := s.document(ctx, "read quotas", &quotas, `SELECT queen.kv_quota_refresh_v1($1)`, tenants)
+	err := document(ctx, sqlcall.ForAll(s.db), "read quotas", &quotas, `SELECT queen.kv_quota_refresh_v1($1)`, tenants)
 	return quotas, err
 }
 

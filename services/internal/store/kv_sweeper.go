@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // SweepShards is the number of shards of the key and timer tables. It can never change.
@@ -42,7 +44,7 @@ func (s *Store) KVExpire(ctx context.Context, shards []int16, rows int) (KVExpir
 		UnprunedCapped bool  `json:"unprunedCapped"`
 		LagMs          int64 `json:"lagMs"`
 	}
-	err := s.document(ctx, "prune keys", &out, `SELECT queen.kv_expire_step_v1($1, NULL, $2)`, shards, rows)
+	err := document(ctx, sqlcall.ForAll(s.db), "prune keys", &out, `SELECT queen.kv_expire_step_v1($1, NULL, $2)`, shards, rows)
 	return KVExpired{
 		Deleted: out.Deleted, Done: out.Done, Unpruned: out.Unpruned, Capped: out.UnprunedCapped, Lag: millis(out.LagMs),
 	}, err
@@ -73,7 +75,7 @@ type KVTenantUsage struct {
 // most tenants of them.
 func (s *Store) KVMeasure(ctx context.Context, shards []int16, tenants int) (KVUsage, error) {
 	var usage KVUsage
-	err := s.document(ctx, "measure usage", &usage, `SELECT queen.kv_usage_step_v1($1, NULL, $2)`, shards, tenants)
+	err := document(ctx, sqlcall.ForAll(s.db), "measure usage", &usage, `SELECT queen.kv_usage_step_v1($1, NULL, $2)`, shards, tenants)
 	return usage, err
 }
 
@@ -90,7 +92,7 @@ func (s *Store) SweepTables(ctx context.Context) (sizes []TableSize, err error) 
 		SELECT jsonb_agg(jsonb_build_object('name', u.relname, 'bytes', pg_total_relation_size(u.relid), 'dead', u.n_dead_tup))
 		FROM pg_catalog.pg_stat_user_tables AS u WHERE u.relid IN ('queen.kv'::REGCLASS, 'queen.log_timers'::REGCLASS)$q$
 	)) AS t (name TEXT, bytes BIGINT, dead BIGINT) ORDER BY t.name`
-	err = s.db.Do(ctx, "size of the tables of keys and timers", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.ForAll(s.db).Do(ctx, "size of the tables of keys and timers", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, call)
 		if err != nil {
 			return err
@@ -102,13 +104,13 @@ func (s *Store) SweepTables(ctx context.Context) (sizes []TableSize, err error) 
 }
 
 // document runs a call that returns one JSON value and decodes it into dest.
-func (s *Store) document(ctx context.Context, name string, dest any, call string, args ...any) error {
-	text, err := s.rawJSON(ctx, name, call, args...)
+func document(ctx context.Context, caller sqlcall.Caller, name string, dest any, call string, args ...any) error {
+	text, err := caller.JSON(ctx, name, call, args...)
 	if err != nil {
 		return err
 	}
 	if err := json.Unmarshal(text, dest); err != nil {
-		return fmt.Errorf("%s: %w: %w", name, errUnreadable, err)
+		return fmt.Errorf("%s: %w: %w", name, sqlcall.ErrUnreadable, err)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"context"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -348,9 +349,9 @@ func TestKVWorksWithoutTheSweeperFile(t *testing.T) {
 	b.expired("dead", `1`)
 	require.Equal(t, false, b.kv(getOp("dead"))[0]["found"])
 	_, err := b.store.KVExpire(t.Context(), store.Shards(0), 10)
-	require.Equal(t, store.RetryLater, store.Classify(err))
+	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
 	_, err = b.store.KVMeasure(t.Context(), store.Shards(0), 10)
-	require.Equal(t, store.RetryLater, store.Classify(err))
+	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
 }
 
 func TestSweepTables(t *testing.T) {

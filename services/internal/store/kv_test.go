@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -407,8 +408,8 @@ func TestKVRequired(t *testing.T) {
 		require.Equal(t, c.reason, lost.Reason, c.op)
 		require.Equal(t, c.version, lost.Version, c.op)
 		require.JSONEq(t, c.value, string(lost.Value), c.op)
-		require.Equal(t, store.Permanent, store.Classify(err), c.op)
-		require.False(t, store.Ambiguous(err), c.op)
+		require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err), c.op)
+		require.False(t, sqlcall.Ambiguous(err), c.op)
 		require.Equal(t, before, b.kvDump(), c.op)
 	}
 	require.Equal(t, true, b.kv(put("k", fmt.Sprintf(`"value":2,"forever":true,"required":true,"expect":%d`, v[0].version(t))))[0]["applied"])
@@ -509,7 +510,7 @@ func TestKVNamespaces(t *testing.T) {
 	b := setup(t)
 	b.exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at) VALUES
 		('b', 'k', '1', 1, now() - INTERVAL '1 day'), ('b', 'l', '1', 2, NULL), ('a-', 'k', '1', 3, NULL), ('a.', 'k', '1', 4, NULL)`)
-	doc, err := b.store.KVNamespaces(t.Context(), store.DefaultTenant())
+	doc, err := b.store.KVNamespaces(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()})
 	require.NoError(t, err)
 	require.JSONEq(t, `[{"namespace":"a-","keys":1},{"namespace":"a.","keys":1},{"namespace":"b","keys":2}]`, string(doc))
 }

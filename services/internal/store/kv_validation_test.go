@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -134,7 +135,7 @@ func TestKVOperationsAreValidated(t *testing.T) {
 			require.Equal(t, large, rejected.TooLarge, c.name)
 			require.Equal(t, map[bool]string{false: "22023", true: "22001"}[large], sqlState(t, err), c.name)
 			require.Contains(t, rejected.Detail, fmt.Sprintf("operation %d: ", len(ops)-1), c.name)
-			require.Equal(t, store.Permanent, store.Classify(err), c.name)
+			require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err), c.name)
 		}
 	}
 }
@@ -255,7 +256,7 @@ func TestKVTenantsAreIsolated(t *testing.T) {
 	page, err := b.store.KVList(t.Context(), other, store.KVPage{Namespace: "n"})
 	require.NoError(t, err)
 	require.Empty(t, object(t, page)["rows"])
-	names, err := b.store.KVNamespaces(t.Context(), other)
+	names, err := b.store.KVNamespaces(t.Context(), sqlcall.Scope{Tenant: other})
 	require.NoError(t, err)
 	require.JSONEq(t, `[]`, string(names))
 	require.Equal(t, true, b.kv(getOp("k"))[0]["found"])
@@ -273,6 +274,6 @@ func TestKVPassesServerErrorsThrough(t *testing.T) {
 	b := setup(t)
 	b.exec(`ALTER TABLE queen.kv RENAME TO kv_gone`)
 	_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{getOp("k")}))
-	require.Equal(t, store.RetryLater, store.Classify(err))
+	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
 	require.NotErrorAs(t, err, new(*store.KVRefused))
 }

@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // openRows restores the data of the rows in one list of a page: it decrypts envelopes, and unwraps a payload that
 // was stored as {"$raw": base64} because of its many values. A row that cannot be decrypted gets an error instead.
-func (s *Store) openRows(doc RawJSON, list string) (RawJSON, error) {
+func (s *Store) openRows(doc json.RawMessage, list string) (json.RawMessage, error) {
 	if !bytes.Contains(doc, []byte(`"envelope"`)) && !bytes.Contains(doc, []byte(`"sealedError"`)) &&
 		(len(doc) <= maxValues || !bytes.Contains(doc, []byte(rawKey))) {
 		return doc, nil
@@ -20,14 +21,14 @@ func (s *Store) openRows(doc RawJSON, list string) (RawJSON, error) {
 	var page map[string]json.RawMessage
 	var rows []map[string]json.RawMessage
 	if err := errors.Join(json.Unmarshal(doc, &page), json.Unmarshal(page[list], &rows)); err != nil {
-		return nil, fmt.Errorf("list %s: %w: %w", list, errUnreadable, err)
+		return nil, fmt.Errorf("list %s: %w: %w", list, sqlcall.ErrUnreadable, err)
 	}
 	delete(page, list)
 	// The payloads are appended as they are, because encoding/json rejects deeply nested ones.
 	out := fmt.Appendf(nil, `{"%s":[`, list)
 	for _, row := range rows {
 		s.openRow(row)
-		errorMessageField.open(s.keyring(), row)
+		errorMessageField.open(s.db.Keys(), row)
 		out = append(closeObject(appendMembers(append(out, '{'), row)), ',')
 	}
 	out = append(bytes.TrimSuffix(out, []byte(",")), "],"...)
@@ -37,7 +38,7 @@ func (s *Store) openRows(doc RawJSON, list string) (RawJSON, error) {
 func (s *Store) openRow(row map[string]json.RawMessage) {
 	if sealed, ok := row["envelope"]; ok {
 		delete(row, "envelope")
-		if payload, err := s.keyring().Open(nil, sealed); err == nil {
+		if payload, err := s.db.Keys().Open(nil, sealed); err == nil {
 			row["data"] = AsJSON(payload)
 		} else {
 			row["error"], _ = json.Marshal(err.Error()) //nolint:errchkjson // a string cannot fail

@@ -2,18 +2,21 @@ package store
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // MessageFilter selects messages. Zero values do not filter, except that the defaults are the last
 // hour and 200 messages.
 type MessageFilter struct {
-	Tenant          uuid.UUID
+	sqlcall.Scope
 	Queue           string
 	Partition       string
 	Namespace, Task string
@@ -46,12 +49,12 @@ func (f MessageFilter) json() (string, error) {
 
 // ListMessages lists messages, newest first, without their content (list_messages_v1). A listing
 // that would read too many partitions returns *BrowseRefused.
-func (s *Store) ListMessages(ctx context.Context, f MessageFilter) (RawJSON, error) {
+func (s *Store) ListMessages(ctx context.Context, f MessageFilter) (json.RawMessage, error) {
 	body, err := f.json()
 	if err != nil {
 		return nil, fmt.Errorf("list messages: %w", err)
 	}
-	doc, err := s.of(f.Tenant).rawJSON(ctx, "list messages", `SELECT queen.list_messages_v1($1)`, body)
+	doc, err := sqlcall.Within(s.db, f.Scope).JSON(ctx, "list messages", `SELECT queen.list_messages_v1($1)`, body)
 	return doc, browseError(err)
 }
 
@@ -62,7 +65,7 @@ func (s *Store) HasUnlistedMessages(ctx context.Context, f MessageFilter) (has b
 	if err != nil {
 		return false, fmt.Errorf("look for unlisted messages: %w", err)
 	}
-	err = s.of(f.Tenant).scanOne(ctx, "look for unlisted messages", `SELECT queen.has_unlisted_messages_v1($1)`, []any{body}, &has)
+	err = sqlcall.Within(s.db, f.Scope).Row(ctx, "look for unlisted messages", `SELECT queen.has_unlisted_messages_v1($1)`, []any{body}, &has)
 	return has, err
 }
 
@@ -76,8 +79,8 @@ type PartitionRange struct {
 
 // ListPartitionMessages lists retained messages without their content (list_partition_messages_v1).
 // The result is empty if the tenant has no such partition.
-func (s *Store) ListPartitionMessages(ctx context.Context, r PartitionRange) (RawJSON, error) {
-	doc, err := s.of(r.Tenant).rawJSON(ctx, "list partition messages", `SELECT queen.list_partition_messages_v1($1, $2, $3, $4, $5)`,
+func (s *Store) ListPartitionMessages(ctx context.Context, r PartitionRange) (json.RawMessage, error) {
+	doc, err := sqlcall.For(s.db, r.Tenant).JSON(ctx, "list partition messages", `SELECT queen.list_partition_messages_v1($1, $2, $3, $4, $5)`,
 		r.Tenant, r.Queue, r.Partition, r.Start, r.Limit)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
@@ -98,7 +101,7 @@ type Place struct {
 func (s *Store) FindMessage(ctx context.Context, tenant, partition uuid.UUID, hash [16]byte) (Place, bool, error) {
 	var p Place
 	var off *int64
-	err := s.of(tenant).scanOne(ctx, "find message", `SELECT r_off, r_floor FROM queen.log_message_find_v1($1, $2, $3)`,
+	err := sqlcall.For(s.db, tenant).Row(ctx, "find message", `SELECT r_off, r_floor FROM queen.log_message_find_v1($1, $2, $3)`,
 		[]any{partition, hash[:], tenant}, &off, &p.Floor)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return Place{}, false, nil
@@ -111,8 +114,8 @@ func (s *Store) FindMessage(ctx context.Context, tenant, partition uuid.UUID, ha
 
 // MessageState returns everything about a message except its content (log_message_state_v1). The
 // result is empty if the tenant has no such partition.
-func (s *Store) MessageState(ctx context.Context, tenant, partition uuid.UUID, offset int64) (RawJSON, error) {
-	doc, err := s.of(tenant).rawJSON(ctx, "read message state", `SELECT queen.log_message_state_v1($1, $2, $3)`, partition, offset, tenant)
+func (s *Store) MessageState(ctx context.Context, tenant, partition uuid.UUID, offset int64) (json.RawMessage, error) {
+	doc, err := sqlcall.For(s.db, tenant).JSON(ctx, "read message state", `SELECT queen.log_message_state_v1($1, $2, $3)`, partition, offset, tenant)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}
@@ -133,7 +136,7 @@ func (s *Store) SegmentsAt(ctx context.Context, keys []SegmentKey, maxBytes int6
 		pids[i], bases[i] = k.PartitionID, k.Base
 	}
 	var found map[SegmentKey]Segment
-	err := s.db.Do(ctx, "read segments", func(ctx context.Context, conn *pgx.Conn) error {
+	err := sqlcall.ForAll(s.db).Do(ctx, "read segments", func(ctx context.Context, conn *pgx.Conn) error {
 		found = make(map[SegmentKey]Segment, len(keys))
 		rows, err := conn.Query(ctx,
 			`SELECT r_ord, r_base, r_end, r_created, r_blob FROM queen.log_segments_at_v1($1, $2, $3)`, pids, bases, maxBytes)
@@ -156,7 +159,7 @@ func (s *Store) SegmentsAt(ctx context.Context, keys []SegmentKey, maxBytes int6
 // (log_segments_below_v1). It returns at most maxRows segments and maxBytes bytes, but at least one
 // segment.
 func (s *Store) SegmentsBelow(ctx context.Context, partition uuid.UUID, below int64, maxRows int, maxBytes int64) (segs []Segment, err error) {
-	err = s.db.Do(ctx, "read segments", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.ForAll(s.db).Do(ctx, "read segments", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx,
 			`SELECT r_base, r_end, r_created, r_blob FROM queen.log_segments_below_v1($1, $2, $3, $4)`, partition, below, maxRows, maxBytes)
 		if err != nil {
@@ -170,8 +173,8 @@ func (s *Store) SegmentsBelow(ctx context.Context, partition uuid.UUID, below in
 
 // MessagesSkipped describes the groups that have passed messages without completing them, and names up to
 // maxGroups for each (log_messages_skipped_v1). The keys of the result are indexes of the aligned arguments.
-func (s *Store) MessagesSkipped(ctx context.Context, partitions []uuid.UUID, offsets []int64, maxGroups int) (skipped map[int]RawJSON, err error) {
-	err = s.scanOne(ctx, "find skipped messages", `SELECT json_object_agg(r_ord - 1, r_skipped) FROM queen.log_messages_skipped_v1($1, $2, $3)`,
+func (s *Store) MessagesSkipped(ctx context.Context, partitions []uuid.UUID, offsets []int64, maxGroups int) (skipped map[int]json.RawMessage, err error) {
+	err = sqlcall.ForAll(s.db).Row(ctx, "find skipped messages", `SELECT json_object_agg(r_ord - 1, r_skipped) FROM queen.log_messages_skipped_v1($1, $2, $3)`,
 		[]any{partitions, offsets, maxGroups}, &skipped)
 	return skipped, err
 }

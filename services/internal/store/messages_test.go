@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
@@ -60,7 +61,7 @@ func TestListedMessageFields(t *testing.T) {
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at) VALUES
 		($1, '__QUEUE_MODE__', -1, '2999-01-01Z'), ($1, 'a', 0, NULL), ($1, 'b', -1, NULL)`, pid)
 	doc, err := b.store.ListMessages(t.Context(), store.MessageFilter{
-		Tenant: store.DefaultTenant(), From: time.Date(2026, 5, 1, 10, 0, 0, 0, time.UTC), To: time.Date(2026, 5, 1, 10, 0, 0, 0, time.UTC),
+		Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, From: time.Date(2026, 5, 1, 10, 0, 0, 0, time.UTC), To: time.Date(2026, 5, 1, 10, 0, 0, 0, time.UTC),
 	})
 	require.NoError(t, err)
 	out := object(t, doc)
@@ -147,7 +148,7 @@ func TestListingsOfManyQueuesMatchTableScan(t *testing.T) {
 		SELECT p.id, 'g', CASE WHEN q.name = 'q7' THEN -1 ELSE 1 END, CASE WHEN q.name = 'q7' AND p.name = 'p3' THEN now() + INTERVAL '1 hour' END
 		FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id`)
 	for status, most := range map[string]int{"": 50, "completed": 50, "pending": 6, "processing": 2} {
-		f := store.MessageFilter{Tenant: store.DefaultTenant(), Status: status, Limit: 50}
+		f := store.MessageFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, Status: status, Limit: 50}
 		want := b.plain(f)
 		require.Equal(t, want[:most], b.list(f).places(), "%q", status)
 	}
@@ -197,8 +198,8 @@ func (b *bench) fill(r *rand.Rand) {
 func randomFilter(r *rand.Rand) store.MessageFilter {
 	pick := func(values ...string) string { return values[r.IntN(len(values))] }
 	f := store.MessageFilter{
-		Tenant: store.DefaultTenant(),
-		Queue:  pick("", "", "n0.q0", "n1.q1", "n0.q2"), Partition: pick("", "", "p1", "p2"), Namespace: pick("", "", "n0"), Task: pick("", "", "q1"),
+		Scope: sqlcall.Scope{Tenant: store.DefaultTenant()},
+		Queue: pick("", "", "n0.q0", "n1.q1", "n0.q2"), Partition: pick("", "", "p1", "p2"), Namespace: pick("", "", "n0"), Task: pick("", "", "q1"),
 		Status: pick("", "", "pending", "processing", "completed", "dead_letter"),
 	}
 	if r.IntN(2) == 0 {
@@ -276,7 +277,7 @@ func TestThePartitionsOfAPageAreBounded(t *testing.T) {
 		b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset) SELECT q.id, 'l' || i, 0 FROM queen.queues AS q CROSS JOIN generate_series(1, $1::int) AS i
 			ON CONFLICT DO NOTHING`, n)
 	}
-	f := store.MessageFilter{Tenant: store.DefaultTenant(), To: time.Now().Add(-20 * time.Minute)}
+	f := store.MessageFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, To: time.Now().Add(-20 * time.Minute)}
 	partitions(16383)
 	require.Len(t, b.list(f).Messages, 1)
 	partitions(16384)
@@ -284,7 +285,7 @@ func TestThePartitionsOfAPageAreBounded(t *testing.T) {
 	var rejected *store.BrowseRefused
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, "more than 16384 partitions were written since the end of this time: name a queue or a partition", rejected.Text)
-	require.Equal(t, store.Permanent, store.Classify(err))
+	require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err))
 	f.Partition = "p"
 	require.Len(t, b.list(f).Messages, 1, "one partition")
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // Replica names one process of an installation.
@@ -122,7 +124,7 @@ func (s *Store) FlushMetrics(ctx context.Context, f *MetricsFlush) (queues int, 
 		}
 		args = append(args, string(text))
 	}
-	err = s.scanOne(ctx, "flush metrics",
+	err = sqlcall.ForAll(s.db).Row(ctx, "flush metrics",
 		`SELECT queen.metrics_flush_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, COALESCE(NULLIF($10::JSONB, 'null'), '[]'))`, args, &queues)
 	return queues, err
 }
@@ -130,7 +132,7 @@ func (s *Store) FlushMetrics(ctx context.Context, f *MetricsFlush) (queues int, 
 // FoldPartitionEvents adds up to rows partition creation and deletion events to the metrics of
 // their queues, and returns how many it processed (metrics_fold_partitions_v1).
 func (s *Store) FoldPartitionEvents(ctx context.Context, rows int) (taken int, err error) {
-	err = s.scanOne(ctx, "fold partition events", `SELECT queen.metrics_fold_partitions_v1($1)`, []any{rows}, &taken)
+	err = sqlcall.ForAll(s.db).Row(ctx, "fold partition events", `SELECT queen.metrics_fold_partitions_v1($1)`, []any{rows}, &taken)
 	return taken, err
 }
 

@@ -5,29 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
-
-// waitedPrefix is described at Pop.SubMode.
-const waitedPrefix = "waited:"
-
-func (p *Pop) subMode() string { return strings.TrimPrefix(p.SubMode, waitedPrefix) }
 
 // popRow runs a pop that returns one row. The byte limit, whether it has waited and the conflation policy are
 // transaction settings. They are sent in the same batch as the call, so that a pop takes one round trip.
 func (s *Store) popRow(ctx context.Context, name string, in popScope, p *Pop, call string, args []any, dest ...any) error {
-	return s.db.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
+	return sqlcall.For(s.db, p.Tenant).Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
 		var batch pgx.Batch
 		if p.MaxBytes > 0 {
 			batch.Queue(`SELECT set_config('queen.pop_max_bytes', $1, TRUE)`, strconv.FormatInt(p.MaxBytes, 10))
 		}
-		if strings.HasPrefix(p.SubMode, waitedPrefix) {
+		if p.Waited {
 			batch.Queue(`SELECT set_config('queen.pop_waited', 'on', TRUE)`)
 		}
 		if c := p.Conflation; c != nil {
@@ -43,14 +39,16 @@ func (s *Store) pop(ctx context.Context, name string, in popScope, p Pop, call s
 	var text []byte
 	var began time.Time
 	resp := popResult{name: name}
-	if err := s.of(p.Tenant).popRow(ctx, name, in, &p, call, args, &text, &resp.blobs, &began); err != nil {
+	if err := s.popRow(ctx, name, in, &p, call, args, &text, &resp.blobs, &began); err != nil {
 		return resp, err
 	}
 	if err := json.Unmarshal(text, &resp.meta); err != nil {
-		return resp, fmt.Errorf("%s: %w: %w", name, errUnreadable, err)
+		return resp, fmt.Errorf("%s: %w: %w", name, sqlcall.ErrUnreadable, err)
 	}
 	resp.meta.reportGivenUp(p.GivenUp)
-	reportLimit(ctx, resp.meta.limit())
+	if p.Limit != nil {
+		*p.Limit = resp.meta.limit()
+	}
 	if p.Began != nil {
 		*p.Began = began
 	}
@@ -73,7 +71,7 @@ func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop)
 		FROM queen.log_pop_specific_bin_v1($1, $2, $3, $4, $5, $6, $7, $8,
 			CASE WHEN $15::interval > '0' THEN queen.iso_us_v1(least(queen.try_timestamptz($9), now() - $15)) ELSE $9 END,
 			$10, $11, $12, $13::text[]::timestamptz[])`,
-		queue, partition, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.subMode(), p.SubFrom, p.Tenant,
+		queue, partition, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.SubMode, p.SubFrom, p.Tenant,
 		k.partitions, k.bases, k.times, p.MaxStoredBytes, p.SubFromAge)
 	if err != nil {
 		return nil, err
@@ -87,7 +85,7 @@ func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop)
 func (s *Store) PopWildcard(ctx context.Context, queue string, p Pop) ([]Popped, error) {
 	resp, err := s.pop(ctx, "pop queue", popScope{queue: &queue}, p,
 		`SELECT meta, queen.log_pop_fit_v1(blobs, $11), now() FROM queen.log_pop_wildcard_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
-		queue, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.subMode(), p.SubFrom, p.Tenant, p.MaxStoredBytes)
+		queue, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant, p.MaxStoredBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -113,14 +111,14 @@ func knownColumns(segments []KnownSegment) (k known) {
 // SeedNext creates one more page of cursors for any group whose seeding is pending
 // (log_seed_next_v1). more is false when no page is left or another caller is seeding.
 func (s *Store) SeedNext(ctx context.Context) (more bool, err error) {
-	err = s.scanOne(ctx, "seed cursors", `SELECT queen.log_seed_next_v1()`, nil, &more)
+	err = sqlcall.ForAll(s.db).Row(ctx, "seed cursors", `SELECT queen.log_seed_next_v1()`, nil, &more)
 	return more, err
 }
 
 // UndoAutoAck turns an autoAck claim of the offsets first to last into a lease of worker
 // (log_undo_auto_ack_v1). undone is false if the group has moved on meanwhile.
 func (s *Store) UndoAutoAck(ctx context.Context, partition uuid.UUID, group, worker string, first, last int64) (undone bool, err error) {
-	err = s.scanOne(ctx, "undo autoAck", `SELECT queen.log_undo_auto_ack_v1($1, $2, $3, $4, $5)`, []any{partition, group, worker, first, last}, &undone)
+	err = sqlcall.ForAll(s.db).Row(ctx, "undo autoAck", `SELECT queen.log_undo_auto_ack_v1($1, $2, $3, $4, $5)`, []any{partition, group, worker, first, last}, &undone)
 	return undone, err
 }
 
@@ -177,7 +175,7 @@ func (in popScope) conflationArgs(p *Pop) []any {
 // (log_pop_conflation_v1). It stores c.Asked if the group has no policy yet.
 func (s *Store) ResolveConflation(ctx context.Context, tenant uuid.UUID, queue, group string, autoAck bool, c *Conflation) error {
 	args := popScope{queue: &queue, storePolicy: true}.conflationArgs(&Pop{Tenant: tenant, Group: group, AutoAck: autoAck, Conflation: c})
-	return s.of(tenant).scanOne(ctx, "resolve conflation", popConflation, args, &c.Any, &c.All)
+	return sqlcall.For(s.db, tenant).Row(ctx, "resolve conflation", popConflation, args, &c.Any, &c.All)
 }
 
 // AutoAckConflates reports whether the database rejected an autoAck pop because its group

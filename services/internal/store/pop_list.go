@@ -7,6 +7,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // StateHeld is the state of a candidate that waits for a retry or a rate limit, is halted or is paused. Its Delayed
@@ -24,7 +26,7 @@ func (s *Store) PopList(ctx context.Context, queue string, partitions []string, 
 	var report listReport
 	if call.report != nil {
 		if err := json.Unmarshal(call.report, &report); err != nil {
-			return PopListResult{}, fmt.Errorf("pop list: %w: %w", errUnreadable, err)
+			return PopListResult{}, fmt.Errorf("pop list: %w: %w", sqlcall.ErrUnreadable, err)
 		}
 	}
 	if p.GivenUp != nil {
@@ -33,7 +35,9 @@ func (s *Store) PopList(ctx context.Context, queue string, partitions []string, 
 	if c := p.Conflation; c != nil {
 		c.Any, c.All = report.Conflation, report.Conflation
 	}
-	reportLimit(ctx, report.limit())
+	if p.Limit != nil {
+		*p.Limit = report.limit()
+	}
 	return report.result(call.partitions, call.served), nil
 }
 
@@ -56,11 +60,11 @@ type listReport struct {
 	GroupWaitUs *int64 `json:"groupWaitUs"`
 }
 
-func (r *listReport) limit() popLimit {
+func (r *listReport) limit() PopLimit {
 	if r.GroupWaitUs == nil {
-		return popLimit{Limited: r.RateLimited}
+		return PopLimit{Limited: r.RateLimited}
 	}
-	return popLimit{Limited: true, Shared: true, Wait: time.Duration(*r.GroupWaitUs) * time.Microsecond}
+	return PopLimit{Limited: true, Shared: true, Wait: time.Duration(*r.GroupWaitUs) * time.Microsecond}
 }
 
 // skippedCandidate is a row of log_claim_skipped_v1.

@@ -10,6 +10,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // createdAtLayout is the format of PoppedSegment.CreatedAt.
@@ -86,7 +88,7 @@ func (c *listCall) read(rows pgx.Rows) error {
 
 // popList makes the call.
 func (s *Store) popList(ctx context.Context, name string, c *listCall) error {
-	return s.of(c.Tenant).db.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
+	return sqlcall.For(s.db, c.Tenant).Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, listStatement, c.args()...)
 		if err != nil {
 			return err
@@ -111,15 +113,15 @@ func (r *listRow) dest() []any {
 // addTo appends the slice to the batch of its candidate.
 func (r *listRow) addTo(served []servedCandidate, candidates []string) error {
 	if r.at < 1 || int(r.at) > len(served) {
-		return fmt.Errorf("%w: a slice of candidate %d of %d", errUnreadable, r.at, len(served))
+		return fmt.Errorf("%w: a slice of candidate %d of %d", sqlcall.ErrUnreadable, r.at, len(served))
 	}
 	s := &served[r.at-1]
 	if n := len(s.Segments); n > 0 && s.Segments[n-1].Base >= r.base {
-		return fmt.Errorf("%w: slices out of order", errUnreadable) // only a wrong query plan could cause this
+		return fmt.Errorf("%w: slices out of order", sqlcall.ErrUnreadable) // only a wrong query plan could cause this
 	}
 	if r.report != nil && len(s.Segments) == 0 {
 		if err := json.Unmarshal(r.report, &s.History); err != nil {
-			return fmt.Errorf("%w: %w", errUnreadable, err)
+			return fmt.Errorf("%w: %w", sqlcall.ErrUnreadable, err)
 		}
 	}
 	s.Partition, s.PartitionID, s.DeliveryAttempt, s.LastOffset = candidates[r.at-1], r.pid.Bytes, max(int(r.attempt), 1), r.lastOffset

@@ -6,12 +6,14 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // PopEstimate counts, up to limit, the messages that one wildcard pop could take now from the
 // given number of partitions (0: all) (log_pop_estimate_v1).
 func (s *Store) PopEstimate(ctx context.Context, tenant uuid.UUID, queue, group string, partitions, limit int) (n int, err error) {
-	err = s.of(tenant).scanOne(ctx, "estimate pop", `SELECT queen.log_pop_estimate_v1($1, $2, $3, $4, $5)`,
+	err = sqlcall.For(s.db, tenant).Row(ctx, "estimate pop", `SELECT queen.log_pop_estimate_v1($1, $2, $3, $4, $5)`,
 		[]any{queue, group, partitions, limit, tenant}, &n)
 	return n, err
 }
@@ -19,7 +21,7 @@ func (s *Store) PopEstimate(ctx context.Context, tenant uuid.UUID, queue, group 
 // PartitionHasPending reports whether a pop of the partition may find messages
 // (log_partition_has_pending_v1). It can return a false positive.
 func (s *Store) PartitionHasPending(ctx context.Context, tenant uuid.UUID, queue, partition, group string) (pending bool, err error) {
-	err = s.of(tenant).scanOne(ctx, "probe partition", `SELECT queen.log_partition_has_pending_v1($1, $2, $3, $4)`,
+	err = sqlcall.For(s.db, tenant).Row(ctx, "probe partition", `SELECT queen.log_partition_has_pending_v1($1, $2, $3, $4)`,
 		[]any{queue, partition, group, tenant}, &pending)
 	return pending, err
 }
@@ -27,7 +29,7 @@ func (s *Store) PartitionHasPending(ctx context.Context, tenant uuid.UUID, queue
 // DiscoverHasPending is PartitionHasPending for the queues that carry the labels
 // (log_discover_has_pending_v1).
 func (s *Store) DiscoverHasPending(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (pending bool, err error) {
-	err = s.of(tenant).scanOne(ctx, "probe discovery", `SELECT queen.log_discover_has_pending_v1($1, $2, $3, $4)`,
+	err = sqlcall.For(s.db, tenant).Row(ctx, "probe discovery", `SELECT queen.log_discover_has_pending_v1($1, $2, $3, $4)`,
 		[]any{namespace, task, group, tenant}, &pending)
 	return pending, err
 }
@@ -49,7 +51,7 @@ const probeColumns = `r_pending, r_held, COALESCE(r_due_us, 0) * interval '1 mic
 func (s *Store) ProbePartitions(ctx context.Context, keys []LaneGroup) ([]Probe, error) {
 	tenants, queues, partitions, groups := keyColumns(keys)
 	probes := make([]Probe, len(keys))
-	err := s.of(tenants...).db.Do(ctx, "probe partitions", func(ctx context.Context, conn *pgx.Conn) error {
+	err := sqlcall.For(s.db, tenants...).Do(ctx, "probe partitions", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_ord - 1, `+probeColumns+` FROM queen.log_probe_partitions_v1($1, $2, $3, $4)`,
 			tenants, queues, partitions, groups)
 		if err != nil {

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // GivenUp is a message that has reached maxDeliveries. Its partition delivers nothing to the group
@@ -47,7 +49,7 @@ func (m *popMeta) miss() PopMiss {
 	return PopMiss{Contended: m.Contended, Unregistered: m.Unregistered, Due: time.Duration(m.DueUs) * time.Microsecond}
 }
 
-func (m *popMeta) limit() (l popLimit) {
+func (m *popMeta) limit() (l PopLimit) {
 	for i := range m.Partitions {
 		l.Limited = l.Limited || m.Partitions[i].RateLimited
 	}
@@ -78,7 +80,7 @@ func (a popResult) popped() ([]Popped, error) {
 		}
 		for k, s := range p.Segments {
 			if n == len(a.blobs) {
-				return nil, fmt.Errorf("%s: %w: %d blobs, more are described", a.name, errUnreadable, len(a.blobs))
+				return nil, fmt.Errorf("%s: %w: %d blobs, more are described", a.name, sqlcall.ErrUnreadable, len(a.blobs))
 			}
 			out.Segments[k] = PoppedSegment{Base: s.Seq, Start: s.StartOff, Take: s.Take, Count: s.Count, CreatedAt: s.CreatedAt, Blob: a.blobs[n]}
 			n++
@@ -86,7 +88,7 @@ func (a popResult) popped() ([]Popped, error) {
 		popped[i] = out
 	}
 	if n != len(a.blobs) {
-		return nil, fmt.Errorf("%s: %w: %d blobs, %d are described", a.name, errUnreadable, len(a.blobs), n)
+		return nil, fmt.Errorf("%s: %w: %d blobs, %d are described", a.name, sqlcall.ErrUnreadable, len(a.blobs), n)
 	}
 	return popped, nil
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // groupLagPage is the number of partitions per statement. It keeps each statement short.
@@ -63,7 +65,7 @@ type metricsColumns struct {
 // queues are reported by name, and the rest are summed as the queue "other".
 func (s *Store) PrometheusMetrics(ctx context.Context, maxQueues int) (PrometheusMetrics, error) {
 	var c metricsColumns
-	err := s.scanOne(ctx, "read metrics", `SELECT r_cluster, r_queue, r_age_seconds, r_push_requests, r_push_messages, r_pop_messages,
+	err := sqlcall.ForAll(s.db).Row(ctx, "read metrics", `SELECT r_cluster, r_queue, r_age_seconds, r_push_requests, r_push_messages, r_pop_messages,
 			r_pop_empty, r_ack_success, r_ack_failed, r_transactions, r_parked, r_avg_lag_ms, r_max_lag_ms, r_dlq_queue, r_dead_letters,
 			r_conflated, r_staged, r_staged_seconds, r_schedule_seconds, queen.suspended_counts_v1()
 		FROM queen.get_prometheus_metrics_v2($1), queen.staging_metrics_v1($2)`, []any{maxQueues, StagingRowsCounted},
@@ -81,7 +83,7 @@ func (c *metricsColumns) metrics() (PrometheusMetrics, error) {
 	m.Suspended = c.suspended
 	if c.cluster != nil {
 		if err := json.Unmarshal(c.cluster, &m.Cluster); err != nil {
-			return m, fmt.Errorf("read metrics: %w: %w", errUnreadable, err)
+			return m, fmt.Errorf("read metrics: %w: %w", sqlcall.ErrUnreadable, err)
 		}
 	}
 	for i := range c.queues {
@@ -109,7 +111,7 @@ type QueueBacklog struct {
 // QueueBacklogs returns the refreshed statistics of the queues (queue_backlogs_v1). maxQueues works
 // as in PrometheusMetrics.
 func (s *Store) QueueBacklogs(ctx context.Context, maxQueues int) (all []QueueBacklog, err error) {
-	err = s.db.Do(ctx, "read backlogs", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.ForAll(s.db).Do(ctx, "read backlogs", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_queue, r_partitions, r_pending, r_processing, r_retained_bytes, r_oldest_pending_sec
 			FROM queen.queue_backlogs_v1($1)`, maxQueues)
 		if err != nil {
@@ -168,7 +170,7 @@ func (s *Store) groupLags(ctx context.Context, maxQueues, partitions int) ([]Gro
 // groupLagPage reads one page of partitions. next is where the following page starts, or nil after
 // the last.
 func (s *Store) groupLagPage(ctx context.Context, first uuid.UUID, partitions, maxQueues int) (page []GroupLag, next *uuid.UUID, err error) {
-	err = s.db.Do(ctx, "read the lag of groups", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.ForAll(s.db).Do(ctx, "read the lag of groups", func(ctx context.Context, conn *pgx.Conn) error {
 		page, next = nil, nil
 		rows, err := conn.Query(ctx, `SELECT r_queue, r_group, r_lag, r_partitions, r_halted, r_next FROM queen.group_lag_page_v2($1, $2, $3)`,
 			first, partitions, maxQueues)
@@ -225,6 +227,6 @@ func (s *Store) DatabaseHealth(ctx context.Context) (h DatabaseHealth, err error
 		OldestSnapshot: -1, LongestTransaction: -1, LongTransactions: -1, LongestIdle: -1, IdleInTransaction: -1, WaitingForLocks: -1,
 		Connections: -1, NextTransaction: -1, DatabaseBytes: -1, FreezeAge: -1, WALWritten: -1,
 	}
-	err = s.document(ctx, "read the health of the database", &h, `SELECT queen.database_health_v1()`)
+	err = document(ctx, sqlcall.ForAll(s.db), "read the health of the database", &h, `SELECT queen.database_health_v1()`)
 	return h, err
 }

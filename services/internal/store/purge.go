@@ -8,6 +8,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // The limits of one step of a purge. They keep its locks to a fraction of a second.
@@ -66,7 +68,7 @@ func (s *Store) PurgeStep(ctx context.Context, p Purge, kind PurgeKind, last Pur
 	if step.singly = last.singly && last.More; step.singly {
 		partitions = 1
 	}
-	err = s.of(p.Tenant).scanOperation(ctx, "purge", `SELECT COALESCE(r_missing, ''), r_cutoff, r_next IS NOT NULL, COALESCE(r_next, ''), r_deleted, r_groups
+	err = sqlcall.For(s.db, p.Tenant).Operation(ctx, "purge", `SELECT COALESCE(r_missing, ''), r_cutoff, r_next IS NOT NULL, COALESCE(r_next, ''), r_deleted, r_groups
 		FROM queen.log_purge_step_v1($1, $2, NULLIF($3, ''), $4, $5, $6, $7, $8, $9)`,
 		[]any{p.Tenant, p.Queue, p.Partition, string(kind), p.DryRun, last.cutoff, last.next, partitions, PurgeStepRows},
 		&step.Missing, &step.cutoff, &step.More, &step.next, &step.Deleted, &step.Groups)
@@ -85,7 +87,7 @@ func (s *Store) purgeStagingStep(ctx context.Context, p Purge, kind PurgeKind, l
 	if kind == PurgeDelayed {
 		call, from, next = `SELECT * FROM queen.log_purge_delayed_step_v1($1, $2, NULLIF($3, ''), $4, $5, $6, $7, $8)`, last.deliverAt, &step.deliverAt
 	}
-	err = s.of(p.Tenant).confirmed().scanOne(ctx, "purge staged messages", call,
+	err = sqlcall.For(s.db, p.Tenant).Confirmed().Row(ctx, "purge staged messages", call,
 		[]any{p.Tenant, p.Queue, p.Partition, p.DryRun, last.cutoff, from, last.id, PurgeStepRows}, &step.cutoff, next, &step.id, &step.Deleted)
 	if step.More = step.id != nil; !step.More {
 		step.cutoff = nil

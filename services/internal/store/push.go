@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // LockWait sets how long a push waits for a partition that another transaction has locked.
@@ -68,7 +70,7 @@ func (s *Store) pushBundle(ctx context.Context, fences []int64, segs []PushSegme
 	}
 	results, err := parseResults(text, len(segs))
 	if err != nil {
-		return nil, fmt.Errorf("push: %w: %w", errUnreadable, err)
+		return nil, fmt.Errorf("push: %w: %w", sqlcall.ErrUnreadable, err)
 	}
 	return results, nil
 }
@@ -105,7 +107,7 @@ func vanished(err error) bool {
 // retention has deleted it.
 func (s *Store) SegmentAt(ctx context.Context, pid uuid.UUID, off int64) (Segment, bool, error) {
 	var seg Segment
-	err := s.scanOne(ctx, "read segment", `SELECT r_base, r_end, r_created, r_blob FROM queen.log_segment_at_v1($1, $2)`,
+	err := sqlcall.ForAll(s.db).Row(ctx, "read segment", `SELECT r_base, r_end, r_created, r_blob FROM queen.log_segment_at_v1($1, $2)`,
 		[]any{pid, off}, &seg.Base, &seg.End, &seg.CreatedAt, &seg.Blob)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return Segment{}, false, nil

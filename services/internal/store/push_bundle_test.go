@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -69,8 +70,8 @@ func TestALockWaitEndsTheWholeCall(t *testing.T) {
 	b.whileHeld(held, func() {
 		_, err := b.store.PushBundle(t.Context(), []store.PushSegment{fresh("q", "held", 1), fresh("q", "free", 1)}, store.LockWait(time.Millisecond))
 		require.ErrorContains(t, err, "55P03")
-		require.Equal(t, store.Transient, store.Classify(err))
-		require.False(t, store.Ambiguous(err))
+		require.Equal(t, sqlcall.Transient, sqlcall.Classify(err))
+		require.False(t, sqlcall.Ambiguous(err))
 	})
 	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_segments`))
 	results, err := b.store.PushBundle(t.Context(), []store.PushSegment{fresh("q", "held", 1)}, store.LockWait(time.Second))

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
@@ -143,8 +144,8 @@ func TestPushThatWaitsForADeletedPartitionWritesNothing(t *testing.T) {
 		})
 	}))
 	err := <-pushed
-	require.Equal(t, store.Transient, store.Classify(err), "%v", err)
-	require.False(t, store.Ambiguous(err))
+	require.Equal(t, sqlcall.Transient, sqlcall.Classify(err), "%v", err)
+	require.False(t, sqlcall.Ambiguous(err))
 	for _, table := range []string{"queues", "log_partitions", "log_segments", "log_txns"} {
 		require.Zero(t, b.count(`SELECT count(*) FROM queen.`+table), table)
 	}

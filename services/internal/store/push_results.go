@@ -7,6 +7,8 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // appendResult is the result of log_push_multi_v2.
@@ -19,7 +21,7 @@ type appendResult struct {
 
 func (r *appendResult) results(n int) ([]PushVerdict, error) {
 	if len(r.pids) != n || len(r.bases) != n || len(r.times) != n || r.duplicates != nil && len(r.duplicates) != n {
-		return nil, fmt.Errorf("push: %w: %d results for %d segments", errUnreadable, len(r.pids), n)
+		return nil, fmt.Errorf("push: %w: %d results for %d segments", sqlcall.ErrUnreadable, len(r.pids), n)
 	}
 	results := make([]PushVerdict, n)
 	for i := range results {
@@ -29,7 +31,7 @@ func (r *appendResult) results(n int) ([]PushVerdict, error) {
 		case r.duplicates != nil && r.duplicates[i].Valid:
 			var d pushResult
 			if err := json.Unmarshal([]byte(r.duplicates[i].String), &d); err != nil {
-				return nil, fmt.Errorf("push: %w: %w", errUnreadable, err)
+				return nil, fmt.Errorf("push: %w: %w", sqlcall.ErrUnreadable, err)
 			}
 			results[i] = PushVerdict(d)
 		default:

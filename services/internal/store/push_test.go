@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -269,8 +270,8 @@ func TestMalformedPushWritesNothing(t *testing.T) {
 		require.Zero(t, b.count(`SELECT count(*) FROM queen.`+table), table)
 	}
 	_, err := b.store.PushMulti(t.Context(), []store.PushSegment{segment("", "p", 1)})
-	require.Equal(t, store.Permanent, store.Classify(err))
-	require.False(t, store.Ambiguous(err))
+	require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err))
+	require.False(t, sqlcall.Ambiguous(err))
 	require.Empty(t, b.push(), "no segments, no results")
 }
 

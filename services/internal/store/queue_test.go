@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
@@ -302,7 +303,7 @@ func TestListQueues(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	list := func(tenant uuid.UUID) []any {
-		doc, err := b.store.ListQueues(t.Context(), tenant, false)
+		doc, err := b.store.ListQueues(t.Context(), sqlcall.Scope{Tenant: tenant}, false)
 		require.NoError(t, err)
 		return object(t, doc)["queues"].([]any)
 	}
@@ -342,7 +343,7 @@ func TestListQueuesReportsKeyAndTimerUsage(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	list := func(tenant uuid.UUID) string {
-		doc, err := b.store.ListQueues(t.Context(), tenant, false)
+		doc, err := b.store.ListQueues(t.Context(), sqlcall.Scope{Tenant: tenant}, false)
 		require.NoError(t, err)
 		return string(doc)
 	}
@@ -433,10 +434,10 @@ func TestDetailsListABoundedNumberOfPartitions(t *testing.T) {
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, oldest_live_at)
 		SELECT q.id, lpad(n::text, 6, '0'), 0, now() FROM queen.queues AS q, generate_series(1, $1::int) AS n`, shown)
 	tenant := store.DefaultTenant()
-	details := map[string]func() (store.RawJSON, error){
-		"detail": func() (store.RawJSON, error) { return b.store.GetQueue(t.Context(), tenant, "q") },
-		"status": func() (store.RawJSON, error) { return b.store.QueueDetail(t.Context(), tenant, "q") },
-		"depth":  func() (store.RawJSON, error) { return b.store.QueueDepth(t.Context(), tenant, "q", "") },
+	details := map[string]func() (json.RawMessage, error){
+		"detail": func() (json.RawMessage, error) { return b.store.GetQueue(t.Context(), tenant, "q") },
+		"status": func() (json.RawMessage, error) { return b.store.QueueDetail(t.Context(), tenant, "q") },
+		"depth":  func() (json.RawMessage, error) { return b.store.QueueDepth(t.Context(), tenant, "q", "") },
 	}
 	for name, detail := range details {
 		doc := read[document](t)(detail())
@@ -461,7 +462,7 @@ func TestListQueuesFromTheLastRefresh(t *testing.T) {
 	b.measure(10)
 	b.push(segment("q", "r", 1, 2, 3))
 	list := func(cached bool) document {
-		doc, err := b.store.ListQueues(t.Context(), store.DefaultTenant(), cached)
+		doc, err := b.store.ListQueues(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()}, cached)
 		return read[document](t)(doc, err)["queues"].([]any)[0].(document)
 	}
 	require.Equal(t, []any{2.0, document{"segments": 2.0, "messages": 5.0}}, []any{list(false)["partitions"], list(false)["segments"]})

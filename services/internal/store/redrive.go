@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/queenmq/queen/services/internal/headers"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // RedriveFilter selects the dead letters of a redrive. The queue and ToQueue are required, and the
@@ -44,7 +45,7 @@ func (s *Store) RedriveCount(ctx context.Context, f RedriveFilter) (RedriveCount
 		return RedriveCounts{}, false, fmt.Errorf("count dead letters: %w", err)
 	}
 	var counts *RedriveCounts
-	err = s.of(f.Tenant).scanOne(ctx, "count dead letters", `SELECT queen.log_redrive_count_v1($1)`, []any{body}, &counts)
+	err = sqlcall.For(s.db, f.Tenant).Row(ctx, "count dead letters", `SELECT queen.log_redrive_count_v1($1)`, []any{body}, &counts)
 	if err != nil || counts == nil {
 		return RedriveCounts{}, false, err
 	}
@@ -64,7 +65,7 @@ func (s *Store) RedrivePlan(ctx context.Context, f RedriveFilter, limit int) (pl
 	if err != nil {
 		return plan, fmt.Errorf("plan redrive: %w", err)
 	}
-	err = s.of(f.Tenant).confirmed().db.Do(ctx, "plan redrive", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.For(s.db, f.Tenant).Confirmed().Do(ctx, "plan redrive", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, _ := conn.Query(ctx, `SELECT r_ids, r_oldest, r_now FROM queen.log_redrive_plan_v1($1, $2)`, body, limit)
 		var ids []uuid.UUID
 		var oldest time.Time
@@ -96,7 +97,7 @@ func (s *Store) RedriveRead(ctx context.Context, f RedriveFilter, messages [][]u
 	for i, ids := range messages {
 		firsts[i] = ids[0]
 	}
-	err = s.of(f.Tenant).db.Do(ctx, "read dead letters", func(ctx context.Context, conn *pgx.Conn) (err error) {
+	err = sqlcall.For(s.db, f.Tenant).Do(ctx, "read dead letters", func(ctx context.Context, conn *pgx.Conn) (err error) {
 		rows, _ := conn.Query(ctx, `SELECT r_ord - 1, r_partition, r_payload, r_headers, r_sealed FROM queen.log_redrive_read_v1($1, $2, $3)`, firsts, f.ToQueue, maxBytes)
 		out, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (m RedriveMessage, err error) {
 			var sealed bool
@@ -122,6 +123,6 @@ func (s *Store) RedriveDrop(ctx context.Context, f RedriveFilter, rows int) (n i
 	if err != nil {
 		return 0, fmt.Errorf("delete replayed dead letters: %w", err)
 	}
-	err = s.of(f.Tenant).confirmed().scanOne(ctx, "delete replayed dead letters", `SELECT queen.log_redrive_drop_v1($1, $2)`, []any{body, rows}, &n)
+	err = sqlcall.For(s.db, f.Tenant).Confirmed().Row(ctx, "delete replayed dead letters", `SELECT queen.log_redrive_drop_v1($1, $2)`, []any{body, rows}, &n)
 	return n, err
 }

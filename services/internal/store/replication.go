@@ -3,6 +3,8 @@ package store
 import (
 	"context"
 	"time"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // Replication describes a server's part in physical replication.
@@ -46,19 +48,19 @@ const replicationQuery = `SELECT jsonb_build_object(
 
 // Replication reads the state of the server. It needs no schema.
 func (s *Store) Replication(ctx context.Context) (r Replication, err error) {
-	err = s.scanOne(ctx, "read the state of replication", replicationQuery, nil, &r)
+	err = sqlcall.ForAll(s.db).Row(ctx, "read the state of replication", replicationQuery, nil, &r)
 	return r, err
 }
 
 // Promote starts the promotion of the standby of a split. It does nothing on any other server.
 func (s *Store) Promote(ctx context.Context) error {
-	return s.scanOne(ctx, "promote the standby", `SELECT CASE WHEN r_inactive AND pg_is_in_recovery() THEN pg_promote(FALSE) END
+	return sqlcall.ForAll(s.db).Row(ctx, "promote the standby", `SELECT CASE WHEN r_inactive AND pg_is_in_recovery() THEN pg_promote(FALSE) END
 		FROM queen.split_cell_v1()`, nil, nil)
 }
 
 // ClientSessions describes the sessions of Queen's services, and of roles that may call queen.send.
 func (s *Store) ClientSessions(ctx context.Context) (sessions []string, err error) {
-	err = s.scanOne(ctx, "list the sessions", `SELECT array_agg(format('process %s of %s as role %s', pid, to_json(application_name), to_json(usename)))
+	err = sqlcall.ForAll(s.db).Row(ctx, "list the sessions", `SELECT array_agg(format('process %s of %s as role %s', pid, to_json(application_name), to_json(usename)))
 		FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'
 		AND (application_name ~ '^queen-(broker|sweeper|maintainer)' OR usename <> session_user AND usesysid IN (SELECT role FROM queen.application_roles))`,
 		nil, &sessions)
@@ -67,6 +69,6 @@ func (s *Store) ClientSessions(ctx context.Context) (sessions []string, err erro
 
 // MissingGrants returns the statements that would give the current role the privileges of a service (runtime_missing_v1).
 func (s *Store) MissingGrants(ctx context.Context) (grants []string, err error) {
-	err = s.scanOne(ctx, "check the privileges", `SELECT queen.runtime_missing_v1(current_user)`, nil, &grants)
+	err = sqlcall.ForAll(s.db).Row(ctx, "check the privileges", `SELECT queen.runtime_missing_v1(current_user)`, nil, &grants)
 	return grants, err
 }

@@ -8,6 +8,9 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // maintenanceLock is the session advisory lock that elects the retention leader.
@@ -34,7 +37,7 @@ var errNotHeld = errors.New("the maintenance lock is not held by this session")
 // MaintenanceSession is a dedicated connection on which the retention leader holds its lock and
 // runs all its statements. It is not safe for concurrent use.
 type MaintenanceSession struct {
-	db   database
+	db   *pgdb.DB
 	conn *pgx.Conn
 }
 
@@ -213,7 +216,7 @@ func (m *MaintenanceSession) RecordLeader(ctx context.Context, replica uuid.UUID
 
 // LedLatestCycle reports whether replica is the one that RecordLeader stored last.
 func (s *Store) LedLatestCycle(ctx context.Context, replica uuid.UUID) (led bool, err error) {
-	err = s.scanOne(ctx, "read the leader", `SELECT EXISTS (SELECT FROM queen.system_state WHERE key = $1 AND value = to_jsonb($2::TEXT))`,
+	err = sqlcall.ForAll(s.db).Row(ctx, "read the leader", `SELECT EXISTS (SELECT FROM queen.system_state WHERE key = $1 AND value = to_jsonb($2::TEXT))`,
 		[]any{leaderKey, replica.String()}, &led)
 	return led, err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
@@ -34,9 +35,9 @@ func TestAStepGivesUpOnAPartitionThatIsHeld(t *testing.T) {
 	require.NoError(t, b.m.SetLockWait(t.Context(), 20*time.Millisecond))
 	b.holding(pid, func(ctx context.Context, _ pgx.Tx) {
 		_, err := b.m.RetentionStep(ctx, pid, ago(0), nil, 10)
-		require.True(t, store.Locked(err), "%v", err)
+		require.True(t, sqlcall.Locked(err), "%v", err)
 		_, err = b.m.TxnsStep(ctx, pid, time.Now(), 10)
-		require.True(t, store.Locked(err), "%v", err)
+		require.True(t, sqlcall.Locked(err), "%v", err)
 		got, err := b.session().TryLock(ctx)
 		require.NoError(t, err)
 		require.False(t, got)
@@ -53,7 +54,7 @@ func TestTheWaitForAPartitionCanBeShortened(t *testing.T) {
 	require.NoError(t, b.m.SetLockWait(t.Context(), 20*time.Millisecond))
 	b.holding(pid, func(ctx context.Context, _ pgx.Tx) {
 		_, err := b.m.RetentionStep(ctx, pid, ago(0), nil, 10)
-		require.True(t, store.Locked(err), "%v", err)
+		require.True(t, sqlcall.Locked(err), "%v", err)
 	})
 	for wait, want := range map[time.Duration]string{
 		20 * time.Millisecond: "20ms", store.StepLockWait: "1s", time.Nanosecond: "1ms", // 0 would mean no limit
@@ -278,7 +279,7 @@ func pushUntilStored(ctx context.Context, s *store.Store, segs []store.PushSegme
 // indicate a broken lock order.
 func aborted(err error) bool {
 	var pg *pgconn.PgError
-	return errors.As(err, &pg) && pg.Code != "40P01" && store.Classify(err) == store.Transient && !store.Ambiguous(err)
+	return errors.As(err, &pg) && pg.Code != "40P01" && sqlcall.Classify(err) == sqlcall.Transient && !sqlcall.Ambiguous(err)
 }
 
 // runMaintenance runs every kind of maintenance step on all partitions of queue q until ctx ends.

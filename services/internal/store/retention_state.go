@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // Walk is the result of one step of the watermark rescan.
@@ -63,6 +65,6 @@ func (m *MaintenanceSession) SetPosition(ctx context.Context, name string, id uu
 // RetentionSwitchedOff counts the queues that have retention periods but retention disabled
 // (retention_switched_off_v1).
 func (s *Store) RetentionSwitchedOff(ctx context.Context) (queues int64, err error) {
-	err = s.scanOne(ctx, "count queues without retention", `SELECT queen.retention_switched_off_v1()`, nil, &queues)
+	err = sqlcall.ForAll(s.db).Row(ctx, "count queues without retention", `SELECT queen.retention_switched_off_v1()`, nil, &queues)
 	return queues, err
 }

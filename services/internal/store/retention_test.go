@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -86,7 +87,7 @@ func TestStatementTimeoutKeepsLeadership(t *testing.T) {
 	// SET LOCAL is used because a statement that reset the timeout could itself time out.
 	err := b.m.Run(t.Context(), `SET LOCAL statement_timeout = '20ms'; SELECT pg_sleep(60)`)
 	require.True(t, store.TimedOut(err), "%v", err)
-	require.False(t, store.Locked(err))
+	require.False(t, sqlcall.Locked(err))
 	_, err = b.m.Plan(t.Context())
 	require.NoError(t, err)
 	got, err := b.session().TryLock(t.Context())

@@ -6,6 +6,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // DueSchedule is a schedule that FireSchedules has locked.
@@ -38,7 +40,7 @@ func (s *Store) FireSchedules(ctx context.Context, now time.Time, limit int, pla
 	if !now.IsZero() {
 		at = &now
 	}
-	return s.db.Do(ctx, "fire schedules", func(ctx context.Context, conn *pgx.Conn) error {
+	return sqlcall.ForAll(s.db).Do(ctx, "fire schedules", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			rows, err := tx.Query(ctx, `SELECT r_now, r_tenant, r_queue, r_key, r_cron, r_timezone, r_every_ms, r_due_at, r_bytes, r_missing_key
 				FROM queen.log_schedules_lock_due_v1($1, $2)`, limit, at)
@@ -65,7 +67,7 @@ func (s *Store) settleSchedules(ctx context.Context, tx pgx.Tx, due []DueSchedul
 		times, errs, ids, txns = append(times, f.At), append(errs, f.Error), append(ids, f.MessageID), append(txns, f.TransactionID)
 	}
 	var batch pgx.Batch
-	if key := s.keyring().Current(); key != nil {
+	if key := s.db.Keys().Current(); key != nil {
 		var place int
 		var payload []byte
 		rows, _ := tx.Query(ctx, `SELECT * FROM queen.log_schedules_in_the_clear_v1($1, $2, $3)`, tenants, queues, keys) // ForEachRow returns the error

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/queenmq/queen/services/internal/envelope"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -59,15 +60,15 @@ type letterError struct{ text, sealed, cause string }
 
 // errorOf returns the error of a dead letter, which is encrypted if its payload is.
 func (s *Store) errorOf(ctx context.Context, d *DeadLetter) (letterError, error) {
-	text, key := storable(d.Error), s.keyring().Current()
+	text, key := storable(d.Error), s.db.Keys().Current()
 	// The error of a skipped or given-up message ends with that of its cursor.
 	if start, ok := strings.CutSuffix(text, sealedErrorText); ok && d.Cause != "" && key != nil {
 		var sealed []byte
-		err := s.scanOne(ctx, "read last error", `SELECT queen.log_cursor_sealed_error_v1($1, $2)`, []any{d.PartitionID, d.Group}, &sealed)
+		err := sqlcall.ForAll(s.db).Row(ctx, "read last error", `SELECT queen.log_cursor_sealed_error_v1($1, $2)`, []any{d.PartitionID, d.Group}, &sealed)
 		if err != nil {
 			return letterError{}, err
 		}
-		if last, err := s.keyring().Open(nil, sealed); err == nil {
+		if last, err := s.db.Keys().Open(nil, sealed); err == nil {
 			return sealError(key, start+string(last)), nil
 		}
 	}
@@ -124,14 +125,14 @@ func (s *Store) addSealedMatches(ctx context.Context, f DLQFilter, to filters) e
 	}
 	matches, wanted := map[string]bool{}, []byte(f.ErrorContains)
 	to["sealedMatches"] = matches
-	return s.of(f.Tenant).db.Do(ctx, "search encrypted errors", func(ctx context.Context, conn *pgx.Conn) error {
+	return sqlcall.For(s.db, f.Tenant).Do(ctx, "search encrypted errors", func(ctx context.Context, conn *pgx.Conn) error {
 		var id string
 		var sealed, text []byte
 		rows, _ := conn.Query(ctx, `SELECT r_id::TEXT, r_sealed FROM queen.dlq_sealed_errors_v1($1)`, body) // rows has the error
 		_, err := pgx.ForEachRow(rows, []any{&id, &sealed}, func() error {
 			var err error
 			// Without its key, an error would seem not to match. A damaged one is empty, and matches nothing.
-			if text, err = s.keyring().Open(text[:0], sealed); errors.Is(err, envelope.ErrUnknownKey) {
+			if text, err = s.db.Keys().Open(text[:0], sealed); errors.Is(err, envelope.ErrUnknownKey) {
 				return err
 			}
 			if bytes.Contains(text, wanted) {
@@ -187,14 +188,14 @@ func (f sealedField) open(keys *envelope.Keyring, object map[string]json.RawMess
 
 // opening returns a function for the result of a call, which decrypts a field in the objects at a path of member
 // names. An array on the path stands for its elements. Nothing else is searched, because clients write other parts.
-func (s *Store) opening(f sealedField, path ...string) func(RawJSON, error) (RawJSON, error) {
-	return func(doc RawJSON, err error) (RawJSON, error) {
+func (s *Store) opening(f sealedField, path ...string) func(json.RawMessage, error) (json.RawMessage, error) {
+	return func(doc json.RawMessage, err error) (json.RawMessage, error) {
 		if err != nil {
 			return nil, err
 		}
-		opened, err := f.openAt(s.keyring(), doc, path)
+		opened, err := f.openAt(s.db.Keys(), doc, path)
 		if err != nil {
-			return nil, fmt.Errorf("decrypt errors: %w", errors.Join(errUnreadable, err))
+			return nil, fmt.Errorf("decrypt errors: %w", errors.Join(sqlcall.ErrUnreadable, err))
 		}
 		return opened, nil
 	}

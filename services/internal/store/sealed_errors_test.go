@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
 
@@ -17,7 +18,7 @@ func TestTheSignatureOfAnEncryptedErrorIsThatOfSQL(t *testing.T) {
 		"at 2026-01-02T03:04:05.678+01:00 and 2026-01-02", strings.Repeat("ü", 200),
 	} {
 		var signature, hidden string
-		require.NoError(t, s.scanOne(t.Context(), "test", `SELECT queen.dlq_signature_v1($1), queen.hidden_error_v1('{}')`, []any{text}, &signature, &hidden))
+		require.NoError(t, sqlcall.ForAll(s.db).Row(t.Context(), "test", `SELECT queen.dlq_signature_v1($1), queen.hidden_error_v1('{}')`, []any{text}, &signature, &hidden))
 		require.Equal(t, signature, signatureOf(text))
 		require.Equal(t, sealedErrorText, hidden)
 	}

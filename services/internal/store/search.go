@@ -2,10 +2,13 @@ package store
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // SearchPosition is the next thing that a search examines. A search goes through queues and partitions
@@ -52,24 +55,24 @@ func (s *Store) SearchSize(ctx context.Context, f MessageFilter) (partitions, me
 	if err != nil {
 		return 0, 0, fmt.Errorf("estimate a search: %w", err)
 	}
-	err = s.of(f.Tenant).scanOne(ctx, "estimate a search", `SELECT * FROM queen.log_search_size_v1($1)`, []any{body}, &partitions, &messages)
+	err = sqlcall.Within(s.db, f.Scope).Row(ctx, "estimate a search", `SELECT * FROM queen.log_search_size_v1($1)`, []any{body}, &partitions, &messages)
 	return partitions, messages, err
 }
 
 // SearchDeadLetters lists the newest dead letters with one of some transaction ids, in the partitions that
 // f selects (log_search_dead_letters_v1).
-func (s *Store) SearchDeadLetters(ctx context.Context, f MessageFilter, transactionIDs []string, limit int) (RawJSON, error) {
+func (s *Store) SearchDeadLetters(ctx context.Context, f MessageFilter, transactionIDs []string, limit int) (json.RawMessage, error) {
 	body, err := f.json()
 	if err != nil {
 		return nil, fmt.Errorf("search dead letters: %w", err)
 	}
 	return s.opening(errorMessageField)(
-		s.of(f.Tenant).rawJSON(ctx, "search dead letters", `SELECT queen.log_search_dead_letters_v1($1, $2, $3)`, body, transactionIDs, limit))
+		sqlcall.Within(s.db, f.Scope).JSON(ctx, "search dead letters", `SELECT queen.log_search_dead_letters_v1($1, $2, $3)`, body, transactionIDs, limit))
 }
 
 // DescribePartitions returns the summaries of partitions as a JSON array (log_partitions_json_v1).
-func (s *Store) DescribePartitions(ctx context.Context, partitions []uuid.UUID) (RawJSON, error) {
-	return s.rawJSON(ctx, "describe partitions", `SELECT to_jsonb(queen.log_partitions_json_v1($1))`, partitions)
+func (s *Store) DescribePartitions(ctx context.Context, partitions []uuid.UUID) (json.RawMessage, error) {
+	return sqlcall.ForAll(s.db).JSON(ctx, "describe partitions", `SELECT to_jsonb(queen.log_partitions_json_v1($1))`, partitions)
 }
 
 // searchRows runs a call whose first parameter is the filter.
@@ -78,7 +81,7 @@ func searchRows[T any](ctx context.Context, s *Store, name string, f MessageFilt
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	err = s.of(f.Tenant).db.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.Within(s.db, f.Scope).Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, call, append([]any{body}, args...)...)
 		if err == nil {
 			out, err = pgx.CollectRows(rows, scan)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // sidecarHash is the size of one sidecar hash in bytes.
@@ -45,7 +47,7 @@ func (p *Sidecar) Rows(fn func(base, end int64, hashes []byte)) {
 // check returns an error unless the rows are valid.
 func (p *Sidecar) check() error {
 	if !p.valid() {
-		return fmt.Errorf("%w: %d rows, %d bytes of hashes", errUnreadable, len(p.Bases), len(p.Hashes))
+		return fmt.Errorf("%w: %d rows, %d bytes of hashes", sqlcall.ErrUnreadable, len(p.Bases), len(p.Hashes))
 	}
 	return nil
 }
@@ -96,7 +98,7 @@ func (s *Store) DedupStates(ctx context.Context, queries []DedupQuery, slack, ma
 		tenants[i], queues[i], partitions[i], known[i], windows[i], verified[i] = q.Tenant, q.Queue, q.Partition, q.Known, q.Window, q.Verified
 	}
 	states := make([]*DedupState, n)
-	err := s.of(tenants...).db.Do(ctx, "read dedup states", func(ctx context.Context, conn *pgx.Conn) error {
+	err := sqlcall.For(s.db, tenants...).Do(ctx, "read dedup states", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, _ := conn.Query(ctx, `SELECT r_ord, r_window, COALESCE(r_pid, $9), COALESCE(r_last, -1), COALESCE(r_start, -1),
 				r_loaded, r_bases, r_ends, COALESCE(r_newest, 'epoch'), r_hashes
 			FROM queen.log_dedup_states_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
@@ -135,7 +137,7 @@ func (s *Store) SidecarRows(ctx context.Context, pid uuid.UUID, bases []int64) (
 func (s *Store) sidecar(ctx context.Context, name, call string, args ...any) (Sidecar, error) {
 	var p Sidecar
 	var newest *time.Time
-	if err := s.scanOne(ctx, name, call, args, &p.Bases, &p.Ends, &newest, &p.Hashes); err != nil {
+	if err := sqlcall.ForAll(s.db).Row(ctx, name, call, args, &p.Bases, &p.Ends, &newest, &p.Hashes); err != nil {
 		return Sidecar{}, err
 	}
 	if err := p.check(); err != nil {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // SpoolRange is a range of bytes of a spool file.
@@ -25,10 +27,10 @@ func bundleArguments(segs []PushSegment, wait LockWait, known bool) []any {
 // scanBundle runs a call that takes the arguments of log_push_multi_v2 and then more. It repeats the
 // call without partition ids if one of them is stale.
 func (s *Store) scanBundle(ctx context.Context, name, call string, segs []PushSegment, wait LockWait, more []any, dest ...any) error {
-	s = ofEach(s, segs, func(g *PushSegment) uuid.UUID { return g.Tenant })
-	err := s.scanOne(ctx, name, call, append(bundleArguments(segs, wait, true), more...), dest...)
+	caller := sqlcall.ForEach(s.db, segs, func(g *PushSegment) uuid.UUID { return g.Tenant })
+	err := caller.Row(ctx, name, call, append(bundleArguments(segs, wait, true), more...), dest...)
 	if vanished(err) && anyKnown(segs) {
-		err = s.scanOne(ctx, name, call, append(bundleArguments(segs, wait, false), more...), dest...)
+		err = caller.Row(ctx, name, call, append(bundleArguments(segs, wait, false), more...), dest...)
 	}
 	return err
 }
@@ -36,12 +38,12 @@ func (s *Store) scanBundle(ctx context.Context, name, call string, segs []PushSe
 // RevokeFence waits for the running pushes with a fence and rejects later ones
 // (spool_revoke_fence_v1).
 func (s *Store) RevokeFence(ctx context.Context, fence int64) error {
-	return s.scanOne(ctx, "revoke a fence", `SELECT queen.spool_revoke_fence_v1($1)`, []any{fence}, new(bool))
+	return sqlcall.ForAll(s.db).Row(ctx, "revoke a fence", `SELECT queen.spool_revoke_fence_v1($1)`, []any{fence}, new(bool))
 }
 
 // SpoolPosition returns how many bytes of a spool file are drained (spool_position_v1).
 func (s *Store) SpoolPosition(ctx context.Context, file uuid.UUID) (position int64, err error) {
-	err = s.scanOne(ctx, "read the spool position", `SELECT queen.spool_position_v1($1)`, []any{file}, &position)
+	err = sqlcall.ForAll(s.db).Row(ctx, "read the spool position", `SELECT queen.spool_position_v1($1)`, []any{file}, &position)
 	return position, err
 }
 
@@ -64,21 +66,21 @@ func (s *Store) DrainSpool(ctx context.Context, r SpoolRange, segs []PushSegment
 	}
 	results, err := parseResults(text, len(segs))
 	if err != nil {
-		return nil, fmt.Errorf("drain the spool: %w: %w", errUnreadable, err)
+		return nil, fmt.Errorf("drain the spool: %w: %w", sqlcall.ErrUnreadable, err)
 	}
 	return results, nil
 }
 
 // PurgeSpool deletes the expired rows of spool files and fences (spool_purge_v1).
 func (s *Store) PurgeSpool(ctx context.Context) error {
-	return s.scanOne(ctx, "purge spool rows", `SELECT queen.spool_purge_v1()`, nil, new(bool))
+	return sqlcall.ForAll(s.db).Row(ctx, "purge spool rows", `SELECT queen.spool_purge_v1()`, nil, new(bool))
 }
 
 // ProbeSizes returns, for each segment, the most transaction ids that the dedup probe reads if the
 // segment has no watermark (spool_probe_sizes_v1).
 func (s *Store) ProbeSizes(ctx context.Context, segs []PushSegment) (sizes []int64, err error) {
 	c := newPushColumns(segs, false)
-	err = ofEach(s, segs, func(g *PushSegment) uuid.UUID { return g.Tenant }).scanOne(ctx, "read probe sizes",
+	err = sqlcall.ForEach(s.db, segs, func(g *PushSegment) uuid.UUID { return g.Tenant }).Row(ctx, "read probe sizes",
 		`SELECT queen.spool_probe_sizes_v1($1, $2, $3)`, []any{c.tenants, c.queues, c.partitions}, &sizes)
 	return sizes, err
 }

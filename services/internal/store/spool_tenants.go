@@ -6,6 +6,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // SpoolReport describes a spool that holds, or may hold, messages of some tenants.
@@ -22,7 +24,7 @@ type SpoolReport struct {
 // because they have neither stopped nor reported after since, a time of the database, with knowledge of all
 // suspensions. A running broker reports every second, so repeat the call with the same since.
 func (s *Store) SpoolsHolding(ctx context.Context, tenants []uuid.UUID, since time.Time) (spools []SpoolReport, err error) {
-	err = s.of(tenants...).db.Do(ctx, "read spool reports", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.For(s.db, tenants...).Do(ctx, "read spool reports", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT * FROM queen.spools_holding_v1($1, $2)`, tenants, since)
 		if err == nil {
 			spools, err = pgx.CollectRows(rows, pgx.RowToStructByPos[SpoolReport])
@@ -45,7 +47,7 @@ type SpoolContent struct {
 
 // ReportSpool stores a report for SpoolsHolding (spool_report_v1).
 func (s *Store) ReportSpool(ctx context.Context, c SpoolContent) error {
-	return s.scanOne(ctx, "report the spool", `SELECT queen.spool_report_v1($1, $2, $3, COALESCE($4::JSONB, '{}'), $5, $6)`,
+	return sqlcall.ForAll(s.db).Row(ctx, "report the spool", `SELECT queen.spool_report_v1($1, $2, $3, COALESCE($4::JSONB, '{}'), $5, $6)`,
 		[]any{c.ID, c.Broker, c.Suspensions, c.Messages, c.First, c.Stopped}, nil)
 }
 
@@ -53,7 +55,7 @@ func (s *Store) ReportSpool(ctx context.Context, c SpoolContent) error {
 // of a split (spool_cell_v1).
 func (s *Store) SpoolCell(ctx context.Context) (installation uuid.UUID, split bool, err error) {
 	var id uuid.NullUUID
-	err = s.scanOne(ctx, "read the cell", `SELECT * FROM queen.spool_cell_v1()`, nil, &id, &split)
+	err = sqlcall.ForAll(s.db).Row(ctx, "read the cell", `SELECT * FROM queen.spool_cell_v1()`, nil, &id, &split)
 	return id.UUID, split, err
 }
 
@@ -68,7 +70,7 @@ type SpoolTenant struct {
 // SpoolTenants returns those of some tenants that are suspended or were once erased (spool_tenants_v1).
 func (s *Store) SpoolTenants(ctx context.Context, tenants []uuid.UUID) (map[uuid.UUID]SpoolTenant, error) {
 	found := map[uuid.UUID]SpoolTenant{}
-	err := s.of(tenants...).db.Do(ctx, "read the tenants of the spool", func(ctx context.Context, conn *pgx.Conn) error {
+	err := sqlcall.For(s.db, tenants...).Do(ctx, "read the tenants of the spool", func(ctx context.Context, conn *pgx.Conn) error {
 		asked := time.Now()
 		rows, err := conn.Query(ctx, `SELECT * FROM queen.spool_tenants_v1($1)`, tenants)
 		if err != nil {

@@ -8,6 +8,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // SQSGroup is the consumer group that stands for the SQS consumers of a queue.
@@ -32,15 +34,15 @@ type SQSQueue struct {
 
 // SQSQueue returns a queue, or nil (sqs_queue_v1).
 func (s *Store) SQSQueue(ctx context.Context, tenant uuid.UUID, name string) (q *SQSQueue, err error) {
-	err = s.of(tenant).scanOne(ctx, "read SQS queue", `SELECT queen.sqs_queue_v1($1, $2)`, []any{tenant, name}, &q)
+	err = sqlcall.For(s.db, tenant).Row(ctx, "read SQS queue", `SELECT queen.sqs_queue_v1($1, $2)`, []any{tenant, name}, &q)
 	return q, err
 }
 
 // SQSQueues returns up to limit names that have a prefix and follow after, in order (sqs_list_v1). Unless target is
 // empty, it lists only the queues that have it as their dead-letter queue.
-func (s *Store) SQSQueues(ctx context.Context, tenant uuid.UUID, prefix, target, after string, limit int) (names []string, err error) {
-	err = s.of(tenant).scanOne(ctx, "list SQS queues", `SELECT queen.sqs_list_v1($1, $2, NULLIF($3, ''), $4, $5)`,
-		[]any{tenant, prefix, target, after, limit}, &names)
+func (s *Store) SQSQueues(ctx context.Context, scope sqlcall.Scope, prefix, target, after string, limit int) (names []string, err error) {
+	err = sqlcall.Within(s.db, scope).Row(ctx, "list SQS queues", `SELECT queen.sqs_list_v1($1, $2, NULLIF($3, ''), $4, $5)`,
+		[]any{scope.Tenant, prefix, target, after, limit}, &names)
 	return names, err
 }
 
@@ -56,7 +58,7 @@ type SQSRules struct {
 // SQSPutQueue replaces the revision of q or, if that is zero, creates the queue (sqs_put_queue_v1). No map may be nil.
 func (s *Store) SQSPutQueue(ctx context.Context, q *SQSQueue, r SQSRules) error {
 	const call = `SELECT queen.sqs_put_queue_v1($1, $2, $3, $4, $5, $6, $7, NULLIF($8, ''), NULLIF($9, 0), $10, $11)`
-	return s.of(q.Tenant).scanOperation(ctx, "put SQS queue", call, []any{
+	return sqlcall.For(s.db, q.Tenant).Operation(ctx, "put SQS queue", call, []any{
 		q.Tenant, q.Name, uuid.NullUUID{UUID: q.Revision, Valid: q.Revision != uuid.Nil}, q.FIFO, q.Attributes, q.Tags,
 		r.DelaySeconds, r.DeadLetterQueue, r.MaxReceives, r.Options, r.Defaults,
 	}, nil)
@@ -65,19 +67,19 @@ func (s *Store) SQSPutQueue(ctx context.Context, q *SQSQueue, r SQSRules) error 
 // SQSAdoptStep does the next step of adopting a native queue, if one is left (sqs_adopt_step_v1). It always waits
 // for the synchronous standbys.
 func (s *Store) SQSAdoptStep(ctx context.Context, tenant uuid.UUID, name string) (more bool, err error) {
-	err = s.of(tenant).scanOperation(ctx, "adopt queue", `SELECT queen.sqs_adopt_step_v1($1, $2)`, []any{tenant, name}, &more)
+	err = sqlcall.For(s.db, tenant).Operation(ctx, "adopt queue", `SELECT queen.sqs_adopt_step_v1($1, $2)`, []any{tenant, name}, &more)
 	return more, err
 }
 
 // SQSCounts counts the open messages of a queue (sqs_counts_v1).
 func (s *Store) SQSCounts(ctx context.Context, q *SQSQueue) (visible, inFlight, delayed int64, err error) {
-	err = s.of(q.Tenant).scanOne(ctx, "count SQS messages", `SELECT * FROM queen.sqs_counts_v1($1)`, []any{q.ID}, &visible, &inFlight, &delayed)
+	err = sqlcall.For(s.db, q.Tenant).Row(ctx, "count SQS messages", `SELECT * FROM queen.sqs_counts_v1($1)`, []any{q.ID}, &visible, &inFlight, &delayed)
 	return visible, inFlight, delayed, err
 }
 
 // SQSInFlight counts only the messages in flight, which does not depend on the backlog (sqs_in_flight_v1).
 func (s *Store) SQSInFlight(ctx context.Context, q *SQSQueue) (n int, err error) {
-	err = s.of(q.Tenant).scanOne(ctx, "count SQS messages in flight", `SELECT queen.sqs_in_flight_v1($1)`, []any{q.ID}, &n)
+	err = sqlcall.For(s.db, q.Tenant).Row(ctx, "count SQS messages in flight", `SELECT queen.sqs_in_flight_v1($1)`, []any{q.ID}, &n)
 	return n, err
 }
 
@@ -111,12 +113,12 @@ func (s *Store) SQSSend(ctx context.Context, q *SQSQueue, in SQSSend) (results [
 		originals []pgtype.UUID
 		sequences []pgtype.Int8
 	)
-	err = s.of(q.Tenant).confirmedIf(func() bool { return originals != nil }).scanOne(ctx, "send SQS messages",
+	err = sqlcall.For(s.db, q.Tenant).ConfirmedIf(func() bool { return originals != nil }).Row(ctx, "send SQS messages",
 		`SELECT * FROM queen.sqs_send_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
 		[]any{q.Tenant, q.ID, q.Revision, in.Partitions, in.Counts, in.Hashes, in.Blobs, in.Delays, in.Keys, in.IDs},
 		&originals, &sequences)
 	if err != nil {
-		return nil, false, markLocked(err)
+		return nil, false, sqlcall.MarkLocked(err)
 	}
 	for i, sequence := range sequences {
 		if results = append(results, SQSSent{in.IDs[i], sequence.Int64}); originals != nil {
@@ -128,14 +130,14 @@ func (s *Store) SQSSend(ctx context.Context, q *SQSQueue, in SQSSend) (results [
 
 // SQSExpireDedup deletes up to limit expired deduplication ids of all tenants (sqs_expire_dedup_v1).
 func (s *Store) SQSExpireDedup(ctx context.Context, limit int) (deleted int, err error) {
-	err = s.scanOne(ctx, "expire SQS deduplication ids", `SELECT queen.sqs_expire_dedup_v1($1)`, []any{limit}, &deleted)
+	err = sqlcall.ForAll(s.db).Row(ctx, "expire SQS deduplication ids", `SELECT queen.sqs_expire_dedup_v1($1)`, []any{limit}, &deleted)
 	return deleted, err
 }
 
 // SQSMove deletes messages from source and stores their copies, which are in the same order, in target (sqs_move_v1). task is nil
 // for dead letters. If some messages have changed, it moves nothing and returns their positions, counted from 1.
 func (s *Store) SQSMove(ctx context.Context, source, target *SQSQueue, handles []SQSHandle, copies SQSSegments, task *uuid.UUID) (changed []int, err error) {
-	err = s.of(source.Tenant).scanOne(ctx, "move SQS messages", `SELECT queen.sqs_move_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`,
+	err = sqlcall.For(s.db, source.Tenant).Row(ctx, "move SQS messages", `SELECT queen.sqs_move_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`,
 		handleArgs(source, handles, target.ID, copies.Partitions, copies.Counts, copies.Hashes, copies.Blobs, task), &changed)
 	return changed, err
 }
@@ -152,32 +154,32 @@ type SQSTask struct {
 
 // SQSStartTask starts a move task and returns its id, or nil if the queue has one that is running (sqs_start_task_v1).
 func (s *Store) SQSStartTask(ctx context.Context, q *SQSQueue, destination string, rate *int) (id *uuid.UUID, err error) {
-	err = s.of(q.Tenant).scanOne(ctx, "start move task", `SELECT queen.sqs_start_task_v1($1, $2, NULLIF($3, ''), $4)`,
+	err = sqlcall.For(s.db, q.Tenant).Row(ctx, "start move task", `SELECT queen.sqs_start_task_v1($1, $2, NULLIF($3, ''), $4)`,
 		[]any{q.Tenant, q.ID, destination, rate}, &id)
 	return id, err
 }
 
 // SQSTasks returns the last move tasks of a queue, newest first (sqs_tasks_v1).
 func (s *Store) SQSTasks(ctx context.Context, q *SQSQueue) (tasks []SQSTask, err error) {
-	err = s.of(q.Tenant).scanOne(ctx, "list move tasks", `SELECT queen.sqs_tasks_v1($1)`, []any{q.ID}, &tasks)
+	err = sqlcall.For(s.db, q.Tenant).Row(ctx, "list move tasks", `SELECT queen.sqs_tasks_v1($1)`, []any{q.ID}, &tasks)
 	return tasks, err
 }
 
 // SQSCancelTask cancels a task and returns how many messages it has moved, or nil if it is not running (sqs_cancel_task_v1).
 func (s *Store) SQSCancelTask(ctx context.Context, tenant, id uuid.UUID) (moved *int64, err error) {
-	err = s.of(tenant).confirmed().scanOne(ctx, "cancel move task", `SELECT queen.sqs_cancel_task_v1($1, $2)`, []any{tenant, id}, &moved)
+	err = sqlcall.For(s.db, tenant).Confirmed().Row(ctx, "cancel move task", `SELECT queen.sqs_cancel_task_v1($1, $2)`, []any{tenant, id}, &moved)
 	return moved, err
 }
 
 // SQSBeginStep returns a task of any tenant for which the caller must do a step, or nil (sqs_begin_step_v1).
 func (s *Store) SQSBeginStep(ctx context.Context) (task *SQSTask, err error) {
-	err = s.scanOne(ctx, "begin step of move task", `SELECT queen.sqs_begin_step_v1()`, nil, &task)
+	err = sqlcall.ForAll(s.db).Row(ctx, "begin step of move task", `SELECT queen.sqs_begin_step_v1()`, nil, &task)
 	return task, err
 }
 
 // SQSEndStep ends a step (sqs_end_step_v1). With more, the next one is due after pause. Otherwise the task fails if it has
 // a Failure, and completes unless it must wait for a message.
 func (s *Store) SQSEndStep(ctx context.Context, task *SQSTask, more bool, pause time.Duration) error {
-	return s.of(task.Tenant).scanOne(ctx, "end step of move task", `SELECT queen.sqs_end_step_v1($1, $2, $3, CASE WHEN $4 THEN $5::BIGINT END, NULLIF($6, ''))`,
+	return sqlcall.For(s.db, task.Tenant).Row(ctx, "end step of move task", `SELECT queen.sqs_end_step_v1($1, $2, $3, CASE WHEN $4 THEN $5::BIGINT END, NULLIF($6, ''))`,
 		[]any{task.Tenant, task.ID, task.Step, more, pause.Milliseconds(), task.Failure}, nil)
 }

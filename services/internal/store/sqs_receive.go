@@ -7,6 +7,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // SQSRequest is one receive.
@@ -61,7 +63,7 @@ func (s *Store) SQSReceive(ctx context.Context, q *SQSQueue, in SQSReceive) (out
 			attempts = append(append(attempts, make([]*string, i-len(attempts))...), &r.AttemptID)
 		}
 	}
-	err = s.of(q.Tenant).db.Do(ctx, "receive SQS messages", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.For(s.db, q.Tenant).Do(ctx, "receive SQS messages", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT * FROM queen.sqs_receive_v1($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
 			q.Tenant, q.ID, q.Revision, in.From, counts, seconds, attempts, in.MaxMoves, in.MoveBefore)
 		if err == nil {
@@ -101,7 +103,7 @@ func scanSQSReceived(rows pgx.Rows, requests int) (out SQSReceived, err error) {
 
 // SQSReady returns those of some queues that have a message to receive, or are gone (sqs_ready_v1).
 func (s *Store) SQSReady(ctx context.Context, queues []uuid.UUID) (ready []uuid.UUID, err error) {
-	err = s.scanOne(ctx, "poll SQS queues", `SELECT queen.sqs_ready_v1($1)`, []any{queues}, &ready)
+	err = sqlcall.ForAll(s.db).Row(ctx, "poll SQS queues", `SELECT queen.sqs_ready_v1($1)`, []any{queues}, &ready)
 	return ready, err
 }
 
@@ -122,18 +124,18 @@ type SQSApplied struct {
 
 // SQSDelete deletes messages (sqs_delete_v1). Like SQSChange, it fails with ErrLocked instead of waiting long.
 func (s *Store) SQSDelete(ctx context.Context, q *SQSQueue, handles []SQSHandle) (out SQSApplied, err error) {
-	err = s.of(q.Tenant).scanOne(ctx, "delete SQS messages",
+	err = sqlcall.For(s.db, q.Tenant).Row(ctx, "delete SQS messages",
 		`SELECT array_replace(r_results, NULL, ''), r_deleted, r_ready FROM queen.sqs_delete_v1($1, $2, $3, $4, $5, $6)`,
 		handleArgs(q, handles), &out.Results, &out.Deleted, &out.Ready)
-	return out, markLocked(err)
+	return out, sqlcall.MarkLocked(err)
 }
 
 // SQSChange hides each message for its seconds, of which -1 undoes the receive (sqs_change_v1).
 func (s *Store) SQSChange(ctx context.Context, q *SQSQueue, handles []SQSHandle, seconds []int) (out SQSApplied, err error) {
-	err = s.of(q.Tenant).scanOne(ctx, "change SQS visibility",
+	err = sqlcall.For(s.db, q.Tenant).Row(ctx, "change SQS visibility",
 		`SELECT array_replace(r_results, NULL, ''), r_ready FROM queen.sqs_change_v1($1, $2, $3, $4, $5, $6, $7)`,
 		handleArgs(q, handles, seconds), &out.Results, &out.Ready)
-	return out, markLocked(err)
+	return out, sqlcall.MarkLocked(err)
 }
 
 // handleArgs returns the six arguments with which a call on handles begins, and then the others.

@@ -6,6 +6,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // PushStale is a result of StagedMove only. A row of the segment is gone, or another session has
@@ -16,7 +18,7 @@ const PushStale PushStatus = "stale"
 // number (log_staged_promote_v1). If another session holds them for long, Locked reports the error.
 // The call also discards staged rows of a deleted queue, and counts them.
 func (s *Store) StagedPromote(ctx context.Context, limit StagedLimit) (n int, err error) {
-	err = s.scanOne(ctx, "promote delayed messages", `SELECT queen.log_staged_promote_v1($1, $2)`, []any{limit.Rows, limit.Bytes}, &n)
+	err = sqlcall.ForAll(s.db).Row(ctx, "promote delayed messages", `SELECT queen.log_staged_promote_v1($1, $2)`, []any{limit.Rows, limit.Bytes}, &n)
 	return n, err
 }
 
@@ -41,7 +43,7 @@ func (s *Store) StagedMove(ctx context.Context, segs []PushSegment, rows [][]Sta
 		}
 	}
 	c := newPushColumns(segs, true)
-	text, err := ofEach(s, segs, func(g *PushSegment) uuid.UUID { return g.Tenant }).rawJSON(ctx, "move staged messages",
+	text, err := sqlcall.ForEach(s.db, segs, func(g *PushSegment) uuid.UUID { return g.Tenant }).JSON(ctx, "move staged messages",
 		`SELECT queen.log_staged_move_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)`,
 		c.tenants, c.queues, c.partitions, c.counts, c.hashes, c.blobs, c.verified, c.pids, c.windows, c.suspectSegs, c.suspectBases,
 		shards, counts, places, ids, segOf, wait)
@@ -50,7 +52,7 @@ func (s *Store) StagedMove(ctx context.Context, segs []PushSegment, rows [][]Sta
 	}
 	results, err := parseResults(text, len(segs))
 	if err != nil {
-		return nil, fmt.Errorf("move staged messages: %w: %w", errUnreadable, err)
+		return nil, fmt.Errorf("move staged messages: %w: %w", sqlcall.ErrUnreadable, err)
 	}
 	return results, nil
 }
@@ -60,7 +62,7 @@ func (s *Store) StagedMove(ctx context.Context, segs []PushSegment, rows [][]Sta
 // dead-letters-accept-any-payload), and returns false if the row is gone or locked.
 func (s *Store) StagedDeadLetter(ctx context.Context, row StagedRef, payload []byte, keyID, reason string) (stored bool, err error) {
 	call := func(snapshot []byte) error {
-		return s.scanOne(ctx, "dead-letter a staged message", `SELECT queen.log_staged_dlq_v1($1, $2, $3::TEXT::JSONB, NULLIF($4, ''), $5)`,
+		return sqlcall.ForAll(s.db).Row(ctx, "dead-letter a staged message", `SELECT queen.log_staged_dlq_v1($1, $2, $3::TEXT::JSONB, NULLIF($4, ''), $5)`,
 			[]any{row.Shard, row.ID, string(snapshot), keyID, storable(reason)}, &stored)
 	}
 	if err = call((&TimerLetter{Payload: payload}).snapshot()); rejectedByJSONB(err) {

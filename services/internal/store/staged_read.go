@@ -2,11 +2,14 @@ package store
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // StagedWork describes what waits for a sweeper outside the log.
@@ -20,7 +23,7 @@ type StagedWork struct {
 // StagedProbe looks for staged rows and due schedules (log_staged_probe_v1).
 func (s *Store) StagedProbe(ctx context.Context) (w StagedWork, err error) {
 	var delayed, schedule *int64
-	err = s.scanOne(ctx, "probe staged messages", `SELECT r_shards, r_delayed_ms, r_schedule_ms FROM queen.log_staged_probe_v1()`, nil,
+	err = sqlcall.ForAll(s.db).Row(ctx, "probe staged messages", `SELECT r_shards, r_delayed_ms, r_schedule_ms FROM queen.log_staged_probe_v1()`, nil,
 		&w.Shards, &delayed, &schedule)
 	if delayed != nil {
 		w.Delayed = new(millis(*delayed))
@@ -77,7 +80,7 @@ func (s *Store) StagedRead(ctx context.Context, shards []int16, skip []StagedSki
 		tenants, queues = append(tenants, k.Tenant), append(queues, k.Queue)
 		partitions = append(partitions, pgtype.Text{String: k.Partition, Valid: !k.WholeQueue})
 	}
-	err = s.of(tenants...).db.Do(ctx, "read staged messages", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.For(s.db, tenants...).Do(ctx, "read staged messages", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, call, shards, limit.Rows, limit.Bytes, tenants, queues, partitions)
 		if err != nil {
 			return err
@@ -111,7 +114,7 @@ type StagedQueue struct {
 // (log_staged_queues_v1).
 func (s *Store) StagedQueues(ctx context.Context, tenants []uuid.UUID, names []string) (queues []StagedQueue, err error) {
 	const call = `SELECT r_window IS NOT NULL, COALESCE(r_window, 0), r_encrypts, r_writable FROM queen.log_staged_queues_v1($1, $2)`
-	err = s.of(tenants...).db.Do(ctx, "read the queues of staged messages", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.For(s.db, tenants...).Do(ctx, "read the queues of staged messages", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, call, tenants, names)
 		if err != nil {
 			return err
@@ -136,7 +139,7 @@ type StagingMetrics struct {
 }
 
 // StagingBacklog returns a tenant's staged messages, in total and by queue (staging_backlog_v1).
-func (s *Store) StagingBacklog(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
-	return s.of(tenant).rawJSON(ctx, "read the staging backlog", `SELECT queen.staging_backlog_v1($1, $2, $3)`,
-		tenant, StagingRowsCounted, StagingQueuesListed)
+func (s *Store) StagingBacklog(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error) {
+	return sqlcall.Within(s.db, scope).JSON(ctx, "read the staging backlog", `SELECT queen.staging_backlog_v1($1, $2, $3)`,
+		scope.Tenant, StagingRowsCounted, StagingQueuesListed)
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // These sizes keep each statement of the statistics refresh short.
@@ -75,14 +77,14 @@ func (s *Store) refreshStats(ctx context.Context, every time.Duration, partition
 
 // RefreshStatsNow refreshes immediately in one call, without the lock and without changing the
 // schedule (log_refresh_all_stats_v1). It returns the summary for the HTTP response.
-func (s *Store) RefreshStatsNow(ctx context.Context) (RawJSON, error) {
-	return s.rawJSON(ctx, "refresh stats", `SELECT queen.log_refresh_all_stats_v1()`)
+func (s *Store) RefreshStatsNow(ctx context.Context) (json.RawMessage, error) {
+	return sqlcall.ForAll(s.db).JSON(ctx, "refresh stats", `SELECT queen.log_refresh_all_stats_v1()`)
 }
 
 // statsTurn runs fn in a transaction that holds the statistics lock. It does nothing if the lock is
 // taken.
 func (s *Store) statsTurn(ctx context.Context, name string, fn func(context.Context, pgx.Tx) (StatsTurn, error)) (turn StatsTurn, err error) {
-	err = s.db.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.ForAll(s.db).Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			var locked bool
 			if err := tx.QueryRow(ctx, `SELECT queen.log_stats_lock_v1()`).Scan(&locked); err != nil {
@@ -154,7 +156,7 @@ func refreshStats(ctx context.Context, tx pgx.Tx, pageSize, queues int) (StatsSu
 	}
 	var sum StatsSummary
 	if err := json.Unmarshal(doc, &sum); err != nil {
-		return StatsSummary{}, fmt.Errorf("%w: %w", errUnreadable, err)
+		return StatsSummary{}, fmt.Errorf("%w: %w", sqlcall.ErrUnreadable, err)
 	}
 	return sum, statsBegan(ctx, tx, statsRefreshJob)
 }

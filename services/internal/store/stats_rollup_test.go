@@ -6,6 +6,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -136,9 +137,9 @@ func TestReadersShowRefreshedStatistics(t *testing.T) {
 	group := func(key, label string, queues, partitions, total, pending float64) map[string]any {
 		return map[string]any{key: label, "queues": queues, "partitions": partitions, "messages": map[string]any{"total": total, "pending": pending}}
 	}
-	require.Equal(t, map[string]any{"namespaces": []any{group("namespace", "n", 2, 2, 9, 6)}}, read(b.store.Namespaces(t.Context(), store.DefaultTenant())))
-	require.Equal(t, map[string]any{"tasks": []any{group("task", "t", 1, 2, 9, 6), group("task", "u", 1, 0, 0, 0)}}, read(b.store.Tasks(t.Context(), store.DefaultTenant())))
-	require.Equal(t, map[string]any{"namespaces": []any{}}, read(b.store.Namespaces(t.Context(), uuid.New())))
+	require.Equal(t, map[string]any{"namespaces": []any{group("namespace", "n", 2, 2, 9, 6)}}, read(b.store.Namespaces(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()})))
+	require.Equal(t, map[string]any{"tasks": []any{group("task", "t", 1, 2, 9, 6), group("task", "u", 1, 0, 0, 0)}}, read(b.store.Tasks(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()})))
+	require.Equal(t, map[string]any{"namespaces": []any{}}, read(b.store.Namespaces(t.Context(), sqlcall.Scope{Tenant: uuid.New()})))
 
 	out := read(b.statsOverview(t.Context(), store.DefaultTenant()))
 	require.Equal(t, []any{2.0, 2.0, 1.0, 2.0}, []any{out["queues"], out["partitions"], out["namespaces"], out["tasks"]})

@@ -5,13 +5,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
 // deadLetterSummary returns the deadLetterQueue member of the status.
 func (b *bench) deadLetterSummary() document {
 	b.t.Helper()
-	return read[document](b.t)(b.store.Status(b.t.Context(), store.TimeseriesFilter{Tenant: store.DefaultTenant()}))["deadLetterQueue"].(document)
+	return read[document](b.t)(b.store.Status(b.t.Context(), store.TimeseriesFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}}))["deadLetterQueue"].(document)
 }
 
 func errorCount(text string, n float64) any { return document{"error": text, "count": n} }

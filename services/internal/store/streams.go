@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // Codes of a rejected stream cycle or state read.
@@ -41,24 +43,24 @@ type StreamRegistered struct {
 }
 
 // RegisterStreamQuery creates, updates or resets a query (streams_register_query_v1).
-func (s *Store) RegisterStreamQuery(ctx context.Context, tenant uuid.UUID, q StreamQuery) (out StreamRegistered, err error) {
-	err = s.of(tenant).confirmed().scanOne(ctx, "register a stream query",
-		`SELECT queen.streams_register_query_v1($1, $2) -> 0 -> 'result'`, []any{[]StreamQuery{q}, tenant}, &out)
+func (s *Store) RegisterStreamQuery(ctx context.Context, scope sqlcall.Scope, q StreamQuery) (out StreamRegistered, err error) {
+	err = sqlcall.Within(s.db, scope).Confirmed().Row(ctx, "register a stream query",
+		`SELECT queen.streams_register_query_v1($1, $2) -> 0 -> 'result'`, []any{[]StreamQuery{q}, scope.Tenant}, &out)
 	return out, err
 }
 
 // DeleteStreamQuery deletes a query with its state (streams_delete_query_v1). If pending is true, it
 // has deleted only a part of the state and must be called again.
-func (s *Store) DeleteStreamQuery(ctx context.Context, tenant uuid.UUID, name string) (deleted, pending bool, err error) {
-	err = s.of(tenant).confirmed().scanOne(ctx, "delete a stream query",
+func (s *Store) DeleteStreamQuery(ctx context.Context, scope sqlcall.Scope, name string) (deleted, pending bool, err error) {
+	err = sqlcall.Within(s.db, scope).Confirmed().Row(ctx, "delete a stream query",
 		`SELECT (r -> 'deleted')::boolean, (r -> 'pending')::boolean FROM queen.streams_delete_query_v1($1, $2) AS r`,
-		[]any{name, tenant}, &deleted, &pending)
+		[]any{name, scope.Tenant}, &deleted, &pending)
 	return deleted, pending, err
 }
 
 // StreamQueries returns the page of queries that follows the name after (streams_list_queries_v1).
-func (s *Store) StreamQueries(ctx context.Context, tenant uuid.UUID, after string, limit int) (RawJSON, error) {
-	return s.of(tenant).rawJSON(ctx, "list stream queries", `SELECT queen.streams_list_queries_v1($1, $2, $3)`, after, limit, tenant)
+func (s *Store) StreamQueries(ctx context.Context, scope sqlcall.Scope, after string, limit int) (json.RawMessage, error) {
+	return sqlcall.Within(s.db, scope).JSON(ctx, "list stream queries", `SELECT queen.streams_list_queries_v1($1, $2, $3)`, after, limit, scope.Tenant)
 }
 
 // StateRead selects state rows of one query and partition. An empty filter passes every row.
@@ -76,9 +78,9 @@ type StateRead struct {
 
 // StateRows is the result of a StateRead.
 type StateRows struct {
-	JSON  RawJSON // the response for the client
-	Code  string  // set if the read was rejected
-	Bytes int64   // with StreamStateTooLarge, the rows take at least this much
+	JSON  json.RawMessage // the response for the client
+	Code  string          // set if the read was rejected
+	Bytes int64           // with StreamStateTooLarge, the rows take at least this much
 }
 
 // StreamState reads state rows (streams_state_get_v1).
@@ -88,7 +90,7 @@ func (s *Store) StreamState(ctx context.Context, tenant uuid.UUID, read StateRea
 		return StateRows{}, fmt.Errorf("read stream state: write the request: %w", err)
 	}
 	var out StateRows
-	err = s.of(tenant).scanOne(ctx, "read stream state",
+	err = sqlcall.For(s.db, tenant).Row(ctx, "read stream state",
 		`SELECT r, COALESCE(r ->> 'code', ''), COALESCE((r -> 'bytes')::bigint, 0)
 		 FROM (SELECT queen.streams_state_get_v1($1, $2) -> 0 -> 'result' AS r OFFSET 0) AS one`,
 		[]any{body, tenant}, (*[]byte)(&out.JSON), &out.Code, &out.Bytes)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // Cycle is one atomic step of a stream query on one source partition.
@@ -96,8 +98,8 @@ func (s *Store) StreamCycle(ctx context.Context, c Cycle) (CycleResult, error) {
 	if c.Ack != nil {
 		cursors = []CursorKey{{c.PartitionID, c.Group}}
 	}
-	s = s.of(c.Tenant).confirmedIf(func() bool { return c.Ack == nil })
-	text, err := s.cursorsLastJSON(ctx, "stream cycle", c.Tenant, cursors,
+	caller := sqlcall.For(s.db, c.Tenant).ConfirmedIf(func() bool { return c.Ack == nil })
+	text, err := cursorsLastJSON(ctx, caller, "stream cycle", c.Tenant, cursors,
 		`SELECT queen.log_streams_cycle_v1($1, $2) -> 0 -> 'result'`, body, c.Tenant)
 	if err != nil {
 		return CycleResult{}, err
@@ -114,7 +116,7 @@ func (s *Store) StreamCycle(ctx context.Context, c Cycle) (CycleResult, error) {
 		out.Pushes, err = parseResults(out.Results, len(c.Sinks))
 	}
 	if err != nil {
-		return CycleResult{}, fmt.Errorf("stream cycle: %w: %w", errUnreadable, err)
+		return CycleResult{}, fmt.Errorf("stream cycle: %w: %w", sqlcall.ErrUnreadable, err)
 	}
 	return out.CycleResult, nil
 }

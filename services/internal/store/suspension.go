@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -9,39 +10,15 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
-
-// codeSuspended is the SQLSTATE of a write for a suspended tenant (invariant suspended-tenants).
-const codeSuspended = "QC001"
-
-// SuspendedError returns the error with which the database rejects a suspended tenant.
-func SuspendedError(tenant uuid.UUID) error {
-	return &pgconn.PgError{Severity: "ERROR", Code: codeSuspended, Message: "the tenant is suspended", Detail: tenant.String()}
-}
-
-// SuspendedTenant returns the tenant whose suspension made a call fail. Nothing of that call was stored,
-// so a call for several tenants can be repeated without that one.
-func SuspendedTenant(err error) (tenant uuid.UUID, ok bool) {
-	pg, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok || pg.Code != codeSuspended {
-		return uuid.Nil, false
-	}
-	tenant, err = uuid.Parse(pg.Detail)
-	return tenant, err == nil
-}
-
-// Suspended reports whether a call failed because a tenant is suspended.
-func Suspended(err error) bool {
-	_, ok := SuspendedTenant(err)
-	return ok
-}
 
 // Suspensions returns the version of the set of suspended tenants, and the set unless known is that
 // version (suspensions_v1). The empty version means that no tenant was ever suspended. erased lists those whose
 // erasure has begun or ended.
 func (s *Store) Suspensions(ctx context.Context, known string) (version string, tenants, erased []uuid.UUID, err error) {
-	err = s.scanOne(ctx, "read suspensions", `SELECT * FROM queen.suspensions_v1($1)`, []any{known}, &version, &tenants, &erased)
+	err = sqlcall.ForAll(s.db).Row(ctx, "read suspensions", `SELECT * FROM queen.suspensions_v1($1)`, []any{known}, &version, &tenants, &erased)
 	return version, tenants, erased, err
 }
 
@@ -52,7 +29,7 @@ var ErrTenantInSplit = errors.New("a split has suspended the tenant")
 // begun can commit until AwaitWriters has succeeded.
 func (s *Store) SuspendTenant(ctx context.Context, tenant uuid.UUID) error {
 	var accepted bool
-	err := s.of(tenant).scanOne(ctx, "suspend tenant", `SELECT queen.tenant_suspend_v1($1)`, []any{tenant}, &accepted)
+	err := sqlcall.For(s.db, tenant).Row(ctx, "suspend tenant", `SELECT queen.tenant_suspend_v1($1)`, []any{tenant}, &accepted)
 	if err == nil && !accepted {
 		return ErrTenantInSplit
 	}
@@ -80,7 +57,7 @@ func (e *OpenWritersError) Error() string {
 // if a transaction is still open after wait, which must be shorter than the statement timeout. It can be repeated.
 func (s *Store) AwaitWriters(ctx context.Context, tenants []uuid.UUID, wait time.Duration) error {
 	var open []int
-	err := s.of(tenants...).confirmed().scanOne(ctx, "await writers", `SELECT queen.tenants_await_writers_v1($1, $2)`,
+	err := sqlcall.For(s.db, tenants...).Confirmed().Row(ctx, "await writers", `SELECT queen.tenants_await_writers_v1($1, $2)`,
 		[]any{tenants, wait.Milliseconds()}, &open)
 	if err == nil && len(open) > 0 {
 		return &OpenWritersError{open}
@@ -91,34 +68,33 @@ func (s *Store) AwaitWriters(ctx context.Context, tenants []uuid.UUID, wait time
 // ResumeTenant makes a tenant active (tenant_resume_v1). Otherwise obstacle is "erasing", "split" or, without
 // force, "otherCell".
 func (s *Store) ResumeTenant(ctx context.Context, tenant uuid.UUID, force bool) (obstacle string, err error) {
-	err = s.of(tenant).scanOne(ctx, "resume tenant", `SELECT COALESCE(queen.tenant_resume_v1($1, $2), '')`, []any{tenant, force}, &obstacle)
+	err = sqlcall.For(s.db, tenant).Row(ctx, "resume tenant", `SELECT COALESCE(queen.tenant_resume_v1($1, $2), '')`, []any{tenant, force}, &obstacle)
 	return obstacle, err
 }
 
 // CompleteSuspensions does the work of AwaitWriters for all tenants that still need it (tenants_complete_suspensions_v1).
 // A transaction that stays open is no error.
 func (s *Store) CompleteSuspensions(ctx context.Context, wait time.Duration) error {
-	return s.scanOne(ctx, "complete suspensions", `SELECT queen.tenants_complete_suspensions_v1($1)`, []any{wait.Milliseconds()}, nil)
+	return sqlcall.ForAll(s.db).Row(ctx, "complete suspensions", `SELECT queen.tenants_complete_suspensions_v1($1)`, []any{wait.Milliseconds()}, nil)
 }
 
 // SuspensionSummary returns the cause of a tenant's suspension, and the unfinished suspensions of all
 // tenants (suspension_summary_v1).
-func (s *Store) SuspensionSummary(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
-	return s.of(tenant).rawJSON(ctx, "read the suspensions", `SELECT queen.suspension_summary_v1($1)`, tenant)
+func (s *Store) SuspensionSummary(ctx context.Context, tenant uuid.UUID) (json.RawMessage, error) {
+	return sqlcall.For(s.db, tenant).JSON(ctx, "read the suspensions", `SELECT queen.suspension_summary_v1($1)`, tenant)
 }
 
 // EraseTenant begins the erasure of a suspended tenant and returns "begun" (tenant_erase_v1). Otherwise it
 // changes nothing and returns "active", "suspending", "erasing", "erased" or "split".
 func (s *Store) EraseTenant(ctx context.Context, tenant uuid.UUID) (outcome string, err error) {
-	err = s.of(tenant).confirmed().scanOne(ctx, "erase tenant", `SELECT queen.tenant_erase_v1($1)`, []any{tenant}, &outcome)
+	err = sqlcall.For(s.db, tenant).Confirmed().Row(ctx, "erase tenant", `SELECT queen.tenant_erase_v1($1)`, []any{tenant}, &outcome)
 	return outcome, err
 }
 
 // ErasureStep does the next step of a tenant's erasure and returns the rows that it worked on, which is 0 after the
 // last step (tenant_erase_step_v1). It fails with ErrLocked instead of waiting long.
 func (s *Store) ErasureStep(ctx context.Context, tenant uuid.UUID, rows int) (worked int64, err error) {
-	limit := lockLimit{`SELECT set_config('lock_timeout', $1::bigint::text, TRUE)`, []any{operatorWaitMax.Milliseconds()}}
-	err = s.of(tenant).scanLimited(ctx, "erasure step", limit, `SELECT queen.tenant_erase_step_v1($1, $2)`, []any{tenant, rows}, &worked)
+	err = sqlcall.For(s.db, tenant).RowAfter(ctx, sqlcall.LockTimeout(sqlcall.OperatorWaitMax), "erasure step", `SELECT queen.tenant_erase_step_v1($1, $2)`, []any{tenant, rows}, &worked)
 	return worked, err
 }
 

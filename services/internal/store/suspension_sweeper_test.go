@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -162,7 +163,7 @@ func TestSweepersStoreForOthersDespiteASuspensionInMidCall(t *testing.T) {
 		},
 		"move": func(b sweepBench, _ []store.ClaimedTimer, rows []store.StagedRow) error {
 			for {
-				if _, err := b.move(rows); !store.Locked(err) {
+				if _, err := b.move(rows); !sqlcall.Locked(err) {
 					return err
 				}
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -54,10 +55,10 @@ func addRows(v reflect.Value) (hasTenant bool) {
 }
 
 // The store has no database, so a method that goes on without its tenant panics.
-func TestStrictStoreRejectsEveryCallWithoutATenant(t *testing.T) {
+func TestTheStoreRejectsEveryCallWithoutATenant(t *testing.T) {
 	t.Parallel()
 	named, checked := tenantParameters(t), 0
-	for method, call := range reflect.ValueOf(store.NewStrict(nil, false)).Methods() {
+	for method, call := range reflect.ValueOf(store.New(nil)).Methods() {
 		hasTenant := slices.Contains(named, method.Name)
 		args := []reflect.Value{reflect.ValueOf(t.Context())}
 		for i := 1; i < call.Type().NumIn(); i++ {
@@ -72,11 +73,11 @@ func TestStrictStoreRejectsEveryCallWithoutATenant(t *testing.T) {
 		}
 		checked++
 		var out []reflect.Value
-		require.NotPanics(t, func() { out = call.Call(args) }, "%s must go through Store.of", method.Name)
+		require.NotPanics(t, func() { out = call.Call(args) }, "%s must use sqlcall.For", method.Name)
 		err, _ := reflect.TypeAssert[error](out[len(out)-1])
-		require.ErrorIs(t, err, store.ErrNoTenant, method.Name)
-		require.Equal(t, store.Permanent, store.Classify(err))
-		require.False(t, store.Ambiguous(err))
+		require.ErrorIs(t, err, sqlcall.ErrNoTenant, method.Name)
+		require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err))
+		require.False(t, sqlcall.Ambiguous(err))
 	}
 	require.Greater(t, checked, 60)
 }
@@ -86,8 +87,8 @@ func TestOnlyAStrictStoreRejectsTheZeroTenant(t *testing.T) {
 	b := setup(t)
 	zero := segment("q", "p", 1)
 	zero.Tenant = uuid.Nil
-	_, err := store.NewStrict(b.db, false).PushBundle(t.Context(), []store.PushSegment{segment("q", "p", 2), zero}, store.WaitForLocks)
-	require.ErrorIs(t, err, store.ErrNoTenant, "one segment without a tenant is enough")
+	_, err := store.New(b.db).PushBundle(t.Context(), []store.PushSegment{segment("q", "p", 2), zero}, store.WaitForLocks)
+	require.ErrorIs(t, err, sqlcall.ErrNoTenant, "one segment without a tenant is enough")
 	b.queued(zero)
 	var tenants []uuid.UUID
 	b.one([]any{&tenants}, `SELECT array_agg(tenant_id) FROM queen.queues`)
@@ -125,14 +126,14 @@ func TestOwnership(t *testing.T) {
 func TestDefaultTenantUnderTenancy(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	on, off := store.NewStrict(b.db, true), store.NewStrict(b.db, false)
-	observe := func(s *store.Store) (queues, tracedMissing any) {
-		trace := store.Trace{Tenant: store.DefaultTenant(), PartitionID: uuid.NewString(), TransactionID: "t", Data: json.RawMessage(`1`)}
-		return read[document](t)(s.Overview(t.Context(), store.DefaultTenant()))["queues"], read[document](t)(s.RecordTrace(t.Context(), trace))["success"]
+	const on, off = true, false
+	observe := func(tenancy bool) (queues, tracedMissing any) {
+		trace := store.Trace{Tenant: store.DefaultTenant(), Tenancy: tenancy, PartitionID: uuid.NewString(), TransactionID: "t", Data: json.RawMessage(`1`)}
+		return read[document](t)(b.store.Overview(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()}, tenancy))["queues"], read[document](t)(b.store.RecordTrace(t.Context(), trace))["success"]
 	}
-	expect := func(s *store.Store, queues float64, tracedMissing bool) {
+	expect := func(tenancy bool, queues float64, tracedMissing bool) {
 		t.Helper()
-		gotQueues, gotTraced := observe(s)
+		gotQueues, gotTraced := observe(tenancy)
 		require.Equal(t, []any{queues, tracedMissing}, []any{gotQueues, gotTraced})
 	}
 	b.tenantPartition(store.DefaultTenant())

@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // TimersRefused is the error of timer operations that were rejected as invalid. Nothing was
@@ -30,7 +32,7 @@ func (e *TimersRefused) Unwrap() error { return e.cause }
 
 // TimersApplied is the outcome of timer operations.
 type TimersApplied struct {
-	Results RawJSON // an array, by position
+	Results json.RawMessage // an array, by position
 	// Next is the earliest delivery time among the scheduled timers, or zero if there are none. The
 	// broker uses it to wake a sweeper.
 	Next time.Time
@@ -44,10 +46,10 @@ type TimersApplied struct {
 // Invalid operations return *TimersRefused.
 func (s *Store) TimersApply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (TimersApplied, error) {
 	var text []byte
-	s = s.of(tenant).confirmedIf(func() bool {
+	caller := sqlcall.For(s.db, tenant).ConfirmedIf(func() bool {
 		return bytes.Contains(text, []byte(`"absent"`)) || bytes.Contains(text, []byte(`"too_late"`))
 	})
-	err := s.scanOne(ctx, "timer operations", `SELECT queen.log_timers_apply_v1($1, $2, $3)`, []any{[]byte(ops), tenant, producerSub}, &text)
+	err := caller.Row(ctx, "timer operations", `SELECT queen.log_timers_apply_v1($1, $2, $3)`, []any{[]byte(ops), tenant, producerSub}, &text)
 	if err != nil {
 		return TimersApplied{}, timersError(err)
 	}
@@ -61,7 +63,7 @@ func timersApplied(text []byte) (TimersApplied, error) {
 		DeliverAt time.Time `json:"deliverAt"` // scheduled and rescheduled only
 	}
 	if err := json.Unmarshal(text, &results); err != nil {
-		return TimersApplied{}, fmt.Errorf("timer operations: %w: %w", errUnreadable, err)
+		return TimersApplied{}, fmt.Errorf("timer operations: %w: %w", sqlcall.ErrUnreadable, err)
 	}
 	out := TimersApplied{Results: text, Statuses: make([]string, len(results))}
 	for i, r := range results {
@@ -89,35 +91,35 @@ func timersError(err error) error {
 
 // TimerPeek returns one timer with its payload (log_timers_peek_v1). If there is none, "found" is
 // false.
-func (s *Store) TimerPeek(ctx context.Context, tenant uuid.UUID, queue, key string) (RawJSON, error) {
-	return s.of(tenant).rawJSON(ctx, "peek timer", `SELECT queen.log_timers_peek_v1($1, $2, $3)`, tenant, queue, key)
+func (s *Store) TimerPeek(ctx context.Context, tenant uuid.UUID, queue, key string) (json.RawMessage, error) {
+	return sqlcall.For(s.db, tenant).JSON(ctx, "peek timer", `SELECT queen.log_timers_peek_v1($1, $2, $3)`, tenant, queue, key)
 }
 
 // TimersList returns one page of a queue's timers in key order, without payloads
 // (log_timers_list_v1). A zero limit means 100.
-func (s *Store) TimersList(ctx context.Context, tenant uuid.UUID, queue, after string, limit int) (RawJSON, error) {
+func (s *Store) TimersList(ctx context.Context, tenant uuid.UUID, queue, after string, limit int) (json.RawMessage, error) {
 	var rows *int
 	if limit != 0 {
 		rows = &limit
 	}
-	out, err := s.of(tenant).rawJSON(ctx, "list timers", `SELECT queen.log_timers_list_v1($1, $2, $3, $4)`, tenant, queue, after, rows)
+	out, err := sqlcall.For(s.db, tenant).JSON(ctx, "list timers", `SELECT queen.log_timers_list_v1($1, $2, $3, $4)`, tenant, queue, after, rows)
 	return out, timersError(err)
 }
 
 // TimersCount counts the timers of a queue whose keys begin with prefix
 // (log_timers_count_v1).
 func (s *Store) TimersCount(ctx context.Context, tenant uuid.UUID, queue, prefix string) (n int64, err error) {
-	err = s.of(tenant).scanOne(ctx, "count timers", `SELECT queen.log_timers_count_v1($1, $2, $3)`, []any{tenant, queue, prefix}, &n)
+	err = sqlcall.For(s.db, tenant).Row(ctx, "count timers", `SELECT queen.log_timers_count_v1($1, $2, $3)`, []any{tenant, queue, prefix}, &n)
 	return n, timersError(err)
 }
 
 // TimerQueues returns a page of the queues that have timers, with their counts (log_timer_queues_v1).
-func (s *Store) TimerQueues(ctx context.Context, tenant uuid.UUID, after string, limit int) (RawJSON, error) {
-	return s.of(tenant).rawJSON(ctx, "list timer queues", `SELECT queen.log_timer_queues_v1($1, $2, $3)`, tenant, after, limit)
+func (s *Store) TimerQueues(ctx context.Context, scope sqlcall.Scope, after string, limit int) (json.RawMessage, error) {
+	return sqlcall.Within(s.db, scope).JSON(ctx, "list timer queues", `SELECT queen.log_timer_queues_v1($1, $2, $3)`, scope.Tenant, after, limit)
 }
 
 // StuckTimers returns the stuck timers that were due first (log_timers_stuck_v1). An empty queue
 // means all queues.
-func (s *Store) StuckTimers(ctx context.Context, tenant uuid.UUID, queue string, limit int) (RawJSON, error) {
-	return s.of(tenant).rawJSON(ctx, "list stuck timers", `SELECT queen.log_timers_stuck_v1($1, $2, $3)`, tenant, queue, limit)
+func (s *Store) StuckTimers(ctx context.Context, scope sqlcall.Scope, queue string, limit int) (json.RawMessage, error) {
+	return sqlcall.Within(s.db, scope).JSON(ctx, "list stuck timers", `SELECT queen.log_timers_stuck_v1($1, $2, $3)`, scope.Tenant, queue, limit)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -35,7 +36,7 @@ func (s *Store) TimersDue(ctx context.Context, shards []int16, limit int) (Timer
 		DueCapped bool      `json:"dueCapped"`
 		LateMs    int64     `json:"lateMs"`
 	}
-	err := s.document(ctx, "probe timers", &result, `SELECT queen.log_timers_due_v1($1, NULL, $2)`, shards, limit)
+	err := document(ctx, sqlcall.ForAll(s.db), "probe timers", &result, `SELECT queen.log_timers_due_v1($1, NULL, $2)`, shards, limit)
 	due := TimersDue{Now: result.Now, Due: result.Due, Capped: result.DueCapped, Late: millis(result.LateMs)}
 	if result.NextInMs != nil {
 		next := millis(*result.NextInMs)
@@ -93,7 +94,7 @@ func (s *Store) TimersClaim(ctx context.Context, c TimerClaim) (claimed []Claime
 	if c.PerTenant > 0 {
 		perTenant = &c.PerTenant
 	}
-	err = s.db.Do(ctx, "claim timers", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.ForAll(s.db).Do(ctx, "claim timers", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, call, c.Shards, c.Lease.Milliseconds(), c.Rows, perTenant)
 		if err != nil {
 			return err
@@ -149,13 +150,13 @@ func (s *Store) TimersFire(ctx context.Context, segs []FireSegment) ([]FireVerdi
 		BaseOffset  int64     `json:"baseOffset"`
 		CreatedAt   time.Time `json:"createdAt"`
 	}
-	err := s.of(c.tenants...).document(ctx, "fire timers", &result, `SELECT queen.log_timers_fire_v1($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
+	err := document(ctx, sqlcall.For(s.db, c.tenants...), "fire timers", &result, `SELECT queen.log_timers_fire_v1($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
 		c.tenants, c.queues, c.partitions, c.counts, c.hashes, c.blobs, c.keys, c.segments, c.tokens)
 	if err != nil {
 		return nil, err
 	}
 	if len(result) != len(segs) {
-		return nil, fmt.Errorf("fire timers: %w: %d results for %d segments", errUnreadable, len(result), len(segs))
+		return nil, fmt.Errorf("fire timers: %w: %d results for %d segments", sqlcall.ErrUnreadable, len(result), len(segs))
 	}
 	results := make([]FireVerdict, len(segs))
 	for i, a := range result {
@@ -225,7 +226,7 @@ func (s *Store) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailu
 		tenants[i], queues[i], keys[i], tokens[i] = t.Tenant, t.Queue, t.Key, t.Token
 	}
 	var out TimersFailed
-	err := s.of(tenants...).document(ctx, "give timers back", &out, `SELECT queen.log_timers_fail_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
+	err := document(ctx, sqlcall.For(s.db, tenants...), "give timers back", &out, `SELECT queen.log_timers_fail_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
 		tenants, queues, keys, tokens, f.Backoff.Milliseconds(), storable(f.Error), !f.Transient, f.MaxAttempts)
 	return out, err
 }
@@ -233,7 +234,7 @@ func (s *Store) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailu
 // TimersResume ends the leases and backoffs that end within the given time, whichever sweeper holds
 // them (log_timers_resume_v1). Timers that have used an attempt are left as they are.
 func (s *Store) TimersResume(ctx context.Context, within time.Duration) error {
-	return s.db.Do(ctx, "resume timers", func(ctx context.Context, conn *pgx.Conn) error {
+	return sqlcall.ForAll(s.db).Do(ctx, "resume timers", func(ctx context.Context, conn *pgx.Conn) error {
 		_, err := conn.Exec(ctx, `SELECT queen.log_timers_resume_v1($1)`, within.Milliseconds())
 		return err
 	})
@@ -280,7 +281,7 @@ func (s *Store) timersDeadLetter(ctx context.Context, timers []TimerLetter, payl
 		tenants[i], queues[i], keys[i], texts[i], keyIDs[i] = l.Tenant, l.Queue, l.Key, storable(l.Error), l.KeyID
 	}
 	var result struct{ Archived, Skipped int }
-	err = s.of(tenants...).document(ctx, "dead-letter timers", &result, `SELECT queen.log_timers_dlq_v1($1, $2, $3, $4::TEXT[]::JSONB[], $5, $6, NULL, $7)`,
+	err = document(ctx, sqlcall.For(s.db, tenants...), "dead-letter timers", &result, `SELECT queen.log_timers_dlq_v1($1, $2, $3, $4::TEXT[]::JSONB[], $5, $6, NULL, $7)`,
 		tenants, queues, keys, payloads, texts, minAttempts, keyIDs)
 	return result.Archived, result.Skipped, err
 }

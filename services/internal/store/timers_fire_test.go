@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
@@ -300,8 +301,8 @@ func TestTimersFireIsAllOrNothing(t *testing.T) {
 	b.exec(`CREATE FUNCTION queen.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'no' USING ERRCODE = '53100'; END $$`)
 	b.exec(`CREATE TRIGGER refuse BEFORE DELETE ON queen.log_timers FOR EACH ROW EXECUTE FUNCTION queen.refuse()`)
 	_, err := b.store.TimersFire(t.Context(), segs)
-	require.Equal(t, store.Transient, store.Classify(err))
-	require.False(t, store.Ambiguous(err))
+	require.Equal(t, sqlcall.Transient, sqlcall.Classify(err))
+	require.False(t, sqlcall.Ambiguous(err))
 	require.Equal(t, before, b.timerDump())
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.queues`))
 	require.Empty(t, b.delivered())
@@ -438,8 +439,8 @@ func TestTimersPassServerErrorsThrough(t *testing.T) {
 	b := setup(t)
 	b.exec(`ALTER TABLE queen.log_timers RENAME TO timers_gone`)
 	_, err := b.store.TimersApply(t.Context(), store.DefaultTenant(), "", list([]string{schedule("a", 0)}))
-	require.Equal(t, store.RetryLater, store.Classify(err))
+	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
 	require.NotErrorAs(t, err, new(*store.TimersRefused))
 	_, err = b.store.TimersClaim(t.Context(), store.TimerClaim{Shards: store.Shards(0), Lease: time.Second, Rows: 1})
-	require.Equal(t, store.RetryLater, store.Classify(err))
+	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
 }

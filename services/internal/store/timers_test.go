@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -85,7 +86,7 @@ func TestTimerOperationsAreValidated(t *testing.T) {
 		require.ErrorAs(t, err, &rejected, c.name)
 		require.Contains(t, rejected.Text, c.text, c.name)
 		require.Equal(t, "22023", sqlState(t, err), c.name)
-		require.Equal(t, store.Permanent, store.Classify(err), c.name)
+		require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err), c.name)
 		if c.text != "base64" {
 			require.True(t, strings.HasPrefix(rejected.Text, "QTIMER operation 1"), c.name)
 			require.Contains(t, rejected.Hint, "delayMs", c.name)

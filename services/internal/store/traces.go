@@ -8,11 +8,13 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/envelope"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // Trace is an event that a consumer records for a message.
 type Trace struct {
 	Tenant        uuid.UUID
+	Tenancy       bool   // the callers belong to different tenants
 	PartitionID   string // unparsed; the database validates it
 	TransactionID string
 	ConsumerGroup string
@@ -26,17 +28,17 @@ type Trace struct {
 
 // RecordTrace stores a trace (record_trace_v1). Data that jsonb rejects is stored as {"$raw":
 // base64}, as for a dead letter. It is encrypted if the messages of its partition may be.
-func (s *Store) RecordTrace(ctx context.Context, t Trace) (RawJSON, error) {
-	key := s.keyring().Current()
+func (s *Store) RecordTrace(ctx context.Context, t Trace) (json.RawMessage, error) {
+	key := s.db.Keys().Current()
 	if key == nil || !t.Secret || len(t.Data) == 0 {
-		if doc, err := s.recordClearTrace(ctx, t); key == nil || !MustEncrypt(err) {
+		if doc, err := s.recordClearTrace(ctx, t); key == nil || !sqlcall.MustEncrypt(err) {
 			return doc, err
 		}
 	}
 	return s.recordTrace(ctx, t, key.Seal(nil, t.Data), key)
 }
 
-func (s *Store) recordClearTrace(ctx context.Context, t Trace) (RawJSON, error) {
+func (s *Store) recordClearTrace(ctx context.Context, t Trace) (json.RawMessage, error) {
 	if isRawForm(t.Data) || !fitsJSONB(t.Data) {
 		return s.recordTrace(ctx, t, rawForm(t.Data), nil)
 	}
@@ -48,10 +50,10 @@ func (s *Store) recordClearTrace(ctx context.Context, t Trace) (RawJSON, error) 
 }
 
 // recordTrace stores data in place of t.Data. It is an envelope under key, unless that is nil.
-func (s *Store) recordTrace(ctx context.Context, t Trace, data []byte, key *envelope.Key) (RawJSON, error) {
+func (s *Store) recordTrace(ctx context.Context, t Trace, data []byte, key *envelope.Key) (json.RawMessage, error) {
 	members := map[string]any{
 		"_tenant": t.Tenant, "partitionId": t.PartitionID, "transactionId": t.TransactionID, "consumerGroup": t.ConsumerGroup,
-		"eventType": t.EventType, "data": json.RawMessage(data), "workerId": t.WorkerID, "traceNames": t.Names, "_tenancy": s.tenancy,
+		"eventType": t.EventType, "data": json.RawMessage(data), "workerId": t.WorkerID, "traceNames": t.Names, "_tenancy": t.Tenancy,
 	}
 	if key != nil {
 		members["keyId"] = key.ID()
@@ -60,27 +62,27 @@ func (s *Store) recordTrace(ctx context.Context, t Trace, data []byte, key *enve
 	if err != nil {
 		return nil, fmt.Errorf("record trace: write it: %w", err)
 	}
-	return s.of(t.Tenant).confirmed().rawJSON(ctx, "record trace", `SELECT queen.record_trace_v1($1)`, string(body))
+	return sqlcall.For(s.db, t.Tenant).Confirmed().JSON(ctx, "record trace", `SELECT queen.record_trace_v1($1)`, string(body))
 }
 
 // MessageTraces lists the traces of a message, oldest first (get_message_traces_v1).
-func (s *Store) MessageTraces(ctx context.Context, tenant, partition uuid.UUID, txn string, p PageArgs) (RawJSON, error) {
-	return s.of(tenant).traces(ctx, `SELECT queen.get_message_traces_v1($1, $2, $3, $4, $5)`, partition, txn, p.Limit, p.after(), tenant)
+func (s *Store) MessageTraces(ctx context.Context, tenant, partition uuid.UUID, txn string, p PageArgs) (json.RawMessage, error) {
+	return s.traces(ctx, sqlcall.For(s.db, tenant), `SELECT queen.get_message_traces_v1($1, $2, $3, $4, $5)`, partition, txn, p.Limit, p.after(), tenant)
 }
 
 // TracesByName lists the traces with a given name, oldest first (get_traces_by_name_v1).
-func (s *Store) TracesByName(ctx context.Context, tenant uuid.UUID, name string, p PageArgs) (RawJSON, error) {
-	return s.of(tenant).traces(ctx, `SELECT queen.get_traces_by_name_v1($1, $2, $3, $4, $5)`, name, p.Limit, p.Offset, p.after(), tenant)
+func (s *Store) TracesByName(ctx context.Context, scope sqlcall.Scope, name string, p PageArgs) (json.RawMessage, error) {
+	return s.traces(ctx, sqlcall.Within(s.db, scope), `SELECT queen.get_traces_by_name_v1($1, $2, $3, $4, $5)`, name, p.Limit, p.Offset, p.after(), scope.Tenant)
 }
 
 // TraceNames lists trace names, most recently seen first (get_available_trace_names_v1).
-func (s *Store) TraceNames(ctx context.Context, tenant uuid.UUID, p PageArgs) (RawJSON, error) {
-	doc, err := s.of(tenant).rawJSON(ctx, "list traces", `SELECT queen.get_available_trace_names_v1($1, $2, $3, $4)`, p.Limit, p.Offset, p.after(), tenant)
+func (s *Store) TraceNames(ctx context.Context, scope sqlcall.Scope, p PageArgs) (json.RawMessage, error) {
+	doc, err := sqlcall.Within(s.db, scope).JSON(ctx, "list traces", `SELECT queen.get_available_trace_names_v1($1, $2, $3, $4)`, p.Limit, p.Offset, p.after(), scope.Tenant)
 	return doc, browseError(err)
 }
 
-func (s *Store) traces(ctx context.Context, call string, args ...any) (RawJSON, error) {
-	doc, err := s.rawJSON(ctx, "list traces", call, args...)
+func (s *Store) traces(ctx context.Context, caller sqlcall.Caller, call string, args ...any) (json.RawMessage, error) {
+	doc, err := caller.JSON(ctx, "list traces", call, args...)
 	if err != nil {
 		return nil, browseError(err)
 	}

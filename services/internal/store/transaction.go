@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/queenmq/queen/services/internal/envelope"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // Reasons for a rejected transaction, as the API reports them.
@@ -38,13 +39,13 @@ type TxRefused struct {
 // Error implements error.
 func (e *TxRefused) Error() string { return e.Text }
 
+// Is makes the error match sqlcall.ErrRejected.
+func (e *TxRefused) Is(target error) bool { return target == sqlcall.ErrRejected }
+
 // Unwrap returns the database error.
 func (e *TxRefused) Unwrap() error { return e.cause }
 
 const (
-	// sqlstateAckRejected is raised by log_transaction_wire_v1 alone.
-	sqlstateAckRejected = "QT001"
-
 	// raisedByProcedure is PgError.Routine for a RAISE, as opposed to an error of PostgreSQL itself.
 	raisedByProcedure = "exec_stmt_raise"
 
@@ -55,7 +56,7 @@ const (
 // error, and for a suspension.
 func (t *Transaction) rejection(err error) *TxRefused {
 	var pg *pgconn.PgError
-	if !errors.As(err, &pg) || Classify(err) != Permanent || Ambiguous(err) || Suspended(err) {
+	if !errors.As(err, &pg) || sqlcall.Classify(err) != sqlcall.Permanent || sqlcall.Ambiguous(err) || sqlcall.Suspended(err) {
 		return nil
 	}
 	rejected := t.kvOrTimerRejection(pg)
@@ -63,7 +64,7 @@ func (t *Transaction) rejection(err error) *TxRefused {
 	case rejected != nil:
 	case pg.Code == "23505" && pg.ConstraintName == "": // raised by the procedure, not by an index
 		rejected = &TxRefused{Reason: TxReasonDuplicate, Text: pg.Message}
-	case pg.Code == sqlstateAckRejected:
+	case pg.Code == sqlcall.CodeAckRejected:
 		rejected = &TxRefused{Reason: TxReasonAckRejected, Text: pg.Message}
 	case pg.Code == "22023":
 		rejected = &TxRefused{Reason: TxReasonMisaligned, Text: pg.Message}
@@ -124,17 +125,13 @@ type txAckJSON struct {
 	Digest string  `json:"digest,omitempty"`
 }
 
-// digestKey is the context key of the bytes that identify the client's request, by which the database
-// recognises a repeat. This package gets no new exported names, so the broker declares the same type.
-type digestKey = struct{ TransactionDigest struct{} }
-
 type txHashJSON struct {
 	Hash   string    `json:"h"`
 	Status AckStatus `json:"status"`
 	Offset *int64    `json:"offset,omitempty"`
 }
 
-func (t Transaction) encode(ctx context.Context, key *envelope.Key) ([]byte, error) {
+func (t Transaction) encode(key *envelope.Key) ([]byte, error) {
 	pushes := make([]txPushJSON, len(t.Pushes))
 	for i := range t.Pushes {
 		p := &t.Pushes[i]
@@ -158,8 +155,8 @@ func (t Transaction) encode(ctx context.Context, key *envelope.Key) ([]byte, err
 				i, len(a.Hashes), len(a.Offsets), rolledBack)}
 		}
 		acks[i] = a.encode(key)
-		if digests, ok := ctx.Value(digestKey{}).([]byte); ok && !a.Whole {
-			acks[i].Digest = hex.EncodeToString(digests)
+		if !a.Whole {
+			acks[i].Digest = hex.EncodeToString(t.Digests)
 		}
 	}
 	request := map[string]any{"pushes": pushes, "acks": acks, "_tenant": t.Tenant, "requireConditions": true}
@@ -200,7 +197,7 @@ func (a *TxAck) encode(key *envelope.Key) txAckJSON {
 // if a required key write fails its condition. In both cases nothing is written. A *KVPrecondition
 // wraps a *TxRefused if an ack had also been applied before.
 func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResult, error) {
-	body, err := t.encode(ctx, s.keyring().Current())
+	body, err := t.encode(s.db.Keys().Current())
 	if err != nil {
 		return TransactionResult{}, fmt.Errorf("transaction: write the request: %w", err)
 	}
@@ -208,8 +205,8 @@ func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResu
 	for i := range t.Acks {
 		cursors[i] = CursorKey{t.Acks[i].PartitionID, t.Acks[i].Group}
 	}
-	s = s.of(t.Tenant).confirmedIf(func() bool { return len(t.Pushes)+len(t.Acks) == 0 })
-	text, err := s.cursorsLastJSON(ctx, "transaction", t.Tenant, cursors, `SELECT queen.log_transaction_wire_v1($1)`, body)
+	caller := sqlcall.For(s.db, t.Tenant).ConfirmedIf(func() bool { return len(t.Pushes)+len(t.Acks) == 0 })
+	text, err := cursorsLastJSON(ctx, caller, "transaction", t.Tenant, cursors, `SELECT queen.log_transaction_wire_v1($1)`, body)
 	if err != nil {
 		var lost *KVPrecondition
 		if errors.As(kvError(err), &lost) {
@@ -234,18 +231,18 @@ func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
 			ackResult
 			Index int `json:"index"`
 		} `json:"acks"`
-		KV     RawJSON       `json:"kv"`
-		Timers RawJSON       `json:"timers"`
-		Purged []OffsetRange `json:"purged"`
+		KV     json.RawMessage `json:"kv"`
+		Timers json.RawMessage `json:"timers"`
+		Purged []OffsetRange   `json:"purged"`
 	}
 	if err := json.Unmarshal(text, &resp); err != nil {
-		return TransactionResult{}, fmt.Errorf("transaction: %w: %w", errUnreadable, err)
+		return TransactionResult{}, fmt.Errorf("transaction: %w: %w", sqlcall.ErrUnreadable, err)
 	}
 	if resp.Purged != nil && len(resp.Purged) == len(t.Acks) {
 		return TransactionResult{Purged: resp.Purged}, nil
 	}
 	if len(resp.Pushes) != len(t.Pushes) || len(resp.Acks) != len(t.Acks) {
-		return TransactionResult{}, fmt.Errorf("transaction: %w: %d and %d results for %d pushes and %d acks", errUnreadable,
+		return TransactionResult{}, fmt.Errorf("transaction: %w: %d and %d results for %d pushes and %d acks", sqlcall.ErrUnreadable,
 			len(resp.Pushes), len(resp.Acks), len(t.Pushes), len(t.Acks))
 	}
 	result := TransactionResult{Acks: make([]AckOutcome, len(t.Acks)), KV: resp.KV}
@@ -262,7 +259,7 @@ func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
 	}
 	for _, a := range resp.Acks {
 		if a.Index < 0 || a.Index >= len(t.Acks) {
-			return TransactionResult{}, fmt.Errorf("transaction: %w: result for ack %d of %d", errUnreadable, a.Index, len(t.Acks))
+			return TransactionResult{}, fmt.Errorf("transaction: %w: result for ack %d of %d", sqlcall.ErrUnreadable, a.Index, len(t.Acks))
 		}
 		result.Acks[a.Index] = a.outcome()
 		if a.Effects != nil {

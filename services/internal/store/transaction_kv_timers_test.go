@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
@@ -124,8 +125,8 @@ func TestTransactionWithKeysAndTimersChangesNothingWhenRejected(t *testing.T) {
 			before := b.dump()
 			_, err := b.transact(tx)
 			require.Equal(t, before, b.dump())
-			require.Equal(t, store.Permanent, store.Classify(err))
-			require.False(t, store.Ambiguous(err))
+			require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err))
+			require.False(t, sqlcall.Ambiguous(err))
 			if c.reason == "" {
 				var lost *store.KVPrecondition
 				require.ErrorAs(t, err, &lost)

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -256,8 +257,8 @@ func TestTransactionRejectedChangesNothing(t *testing.T) {
 				require.Equal(t, c.text, rejected.Text)
 			}
 			require.Regexp(t, "; transaction rolled back$", rejected.Text)
-			require.Equal(t, store.Permanent, store.Classify(err))
-			require.False(t, store.Ambiguous(err))
+			require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err))
+			require.False(t, sqlcall.Ambiguous(err))
 			require.Equal(t, before, b.dump())
 		})
 	}
@@ -386,7 +387,7 @@ func TestTransactionWireForms(t *testing.T) {
 		resp, err := b.wireTx(c.request)
 		if c.err != "" {
 			require.ErrorContains(t, err, c.err, name)
-			require.Equal(t, store.Permanent, store.Classify(err), name)
+			require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err), name)
 		} else {
 			require.NoError(t, err, name)
 			require.Equal(t, true, object(t, []byte(resp))["ok"], name)

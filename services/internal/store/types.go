@@ -44,7 +44,7 @@ type PushSegment struct {
 	// Suspects holds the base offsets of sidecar rows at or below Verified that may contain one of
 	// Hashes. The database probes them too.
 	Suspects []int64
-	// Fences make PushBundle and PushFenced fail as a whole if RevokeFence was called for one of them.
+	// Fences make PushBundle fail as a whole if RevokeFence was called for one of them.
 	Fences []int64
 }
 
@@ -90,9 +90,9 @@ type Pop struct {
 	Worker        string // becomes the lease id
 	AutoAck       bool
 	MaxPartitions int // <= 0: no limit; ignored by PopSpecific
-	// SubMode is "all" or "new", and applies to the first contact only. After the prefix "waited:",
-	// PopWildcard and PopSpecific create no queue.
-	SubMode  string
+	// Waited says that the pop has waited, so that PopWildcard and PopSpecific create no queue.
+	Waited   bool
+	SubMode  string // "all" or "new"; first contact only
 	SubFrom  string // "", "now" or a timestamp; first contact only
 	MaxBytes int64  // limit on decoded bytes, though one message is always claimed; <= 0: 16 MiB
 	// Known lists segments that the caller has cached, whose blobs are omitted from the result.
@@ -118,6 +118,15 @@ type Pop struct {
 	Conflation *Conflation
 	// GivenUp, if not nil, is extended by the given-up messages that the pop met.
 	GivenUp *[]GivenUp
+	// Limit, if not nil, receives the state of the group's rate limits.
+	Limit *PopLimit
+}
+
+// PopLimit is what a claim reports about the rate limits of its group.
+type PopLimit struct {
+	Limited bool          // the group has a limit, for itself or for its partitions
+	Shared  bool          // it has one for itself; only PopList reports that
+	Wait    time.Duration // until that one allows a message
 }
 
 // PopMiss explains why a pop may have been empty although there are messages.
@@ -147,7 +156,7 @@ type Popped struct {
 	PartitionID     uuid.UUID
 	DeliveryAttempt int // 1 on first delivery and under AutoAck
 	Segments        []PoppedSegment
-	Queue           string // empty in the results of PopList and PopMulti
+	Queue           string // empty in the results of PopList
 	History         PopHistory
 }
 
@@ -351,6 +360,7 @@ type Transaction struct {
 	KV          json.RawMessage // an array, or empty
 	Timers      json.RawMessage // an array, or empty
 	ProducerSub string          // the authenticated caller that schedules the timers, or ""
+	Digests     []byte          // identify the client's request, so that the database recognises a repeat; may be nil
 }
 
 // TransactionResult is the outcome of a committed transaction. The ack, key and timer results are
@@ -358,7 +368,7 @@ type Transaction struct {
 type TransactionResult struct {
 	Pushes []PushVerdict
 	Acks   []AckOutcome
-	KV     RawJSON // an array, or empty if there were no key operations
+	KV     json.RawMessage // an array, or empty if there were no key operations
 	Timers TimersApplied
 	// Effects holds the effects of the acks by position. An ack that was applied in full has no
 	// entry.
@@ -367,6 +377,3 @@ type TransactionResult struct {
 	// resubmit. It is aligned with the acks, and some ranges may be empty.
 	Purged []OffsetRange
 }
-
-// RawJSON is a procedure result that is sent to the client unchanged.
-type RawJSON = json.RawMessage

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // WebhookSync is what a broker tells the database about the webhooks that it runs.
@@ -26,8 +28,8 @@ type WebhookSync struct {
 
 // WebhookReport is the state of one webhook's deliveries.
 type WebhookReport struct {
-	ID     uuid.UUID `json:"id"`
-	Status RawJSON   `json:"status"`
+	ID     uuid.UUID       `json:"id"`
+	Status json.RawMessage `json:"status"`
 	// WaitMs is the time until its next request may begin.
 	WaitMs int64 `json:"waitMs"`
 	// Stopped leaves the webhook to other brokers.
@@ -37,8 +39,8 @@ type WebhookReport struct {
 // AssignedWebhook is a webhook with its last WebhookReport.
 type AssignedWebhook struct {
 	Webhook
-	Status RawJSON `json:"status"`
-	WaitMs int64   `json:"waitMs"`
+	Status json.RawMessage `json:"status"`
+	WaitMs int64           `json:"waitMs"`
 }
 
 // WebhookAssignment is the result of webhooks_sync_v1, which describes the fields.
@@ -59,7 +61,7 @@ func (s *Store) SyncWebhooks(ctx context.Context, in *WebhookSync) (out WebhookA
 	if err != nil {
 		return out, fmt.Errorf("encode the reports of webhooks: %w", err)
 	}
-	err = s.scanOne(ctx, "sync webhooks", `SELECT queen.webhooks_sync_v1($1, $2, $3, $4, $5, $6, $7)`,
+	err = sqlcall.ForAll(s.db).Row(ctx, "sync webhooks", `SELECT queen.webhooks_sync_v1($1, $2, $3, $4, $5, $6, $7)`,
 		[]any{in.Lease, in.Broker, in.NewLease, in.Takes, in.Version, in.Running, string(reports)}, &out)
 	for i := range out.Changed {
 		out.Changed[i].Status, err = s.opening(responseField, "recentErrors")(out.Changed[i].Status, err)
@@ -70,12 +72,12 @@ func (s *Store) SyncWebhooks(ctx context.Context, in *WebhookSync) (out WebhookA
 // WebhooksSynced returns the database's time, and the time up to which all brokers that run webhooks have
 // read their changes (webhooks_synced_v1).
 func (s *Store) WebhooksSynced(ctx context.Context) (now, synced time.Time, err error) {
-	err = s.scanOne(ctx, "read webhook leases", `SELECT * FROM queen.webhooks_synced_v1()`, nil, &now, &synced)
+	err = sqlcall.ForAll(s.db).Row(ctx, "read webhook leases", `SELECT * FROM queen.webhooks_synced_v1()`, nil, &now, &synced)
 	return now, synced, err
 }
 
 // LabelsMatchAny reports whether a pop by namespace and task covers one of the queues (labels_match_any_v1).
 func (s *Store) LabelsMatchAny(ctx context.Context, tenant uuid.UUID, queues []string, namespace, task string) (match bool, err error) {
-	err = s.of(tenant).scanOne(ctx, "match labels", `SELECT queen.labels_match_any_v1($1, $2, $3, $4)`, []any{tenant, queues, namespace, task}, &match)
+	err = sqlcall.For(s.db, tenant).Row(ctx, "match labels", `SELECT queen.labels_match_any_v1($1, $2, $3, $4)`, []any{tenant, queues, namespace, task}, &match)
 	return match, err
 }

@@ -1,6 +1,7 @@
 package store_test
 
 import (
+	"encoding/json"
 	"strconv"
 	"sync"
 	"testing"
@@ -48,7 +49,7 @@ func TestWebhookMovesWithItsReportOnceItHasStopped(t *testing.T) {
 	require.Equal(t, 1, again.Share)
 	require.Empty(t, again.Changed)
 	require.Empty(t, again.All)
-	stopped := store.WebhookReport{ID: again.Held[0], Status: store.RawJSON(`{"failing":true,"inFlight":1}`), WaitMs: 3_600_000, Stopped: true}
+	stopped := store.WebhookReport{ID: again.Held[0], Status: json.RawMessage(`{"failing":true,"inFlight":1}`), WaitMs: 3_600_000, Stopped: true}
 	require.Empty(t, b.syncWebhooks(second, stopped).Reported, "it is another broker's")
 	require.EqualValues(t, 1, b.syncWebhooks(first, stopped).Unassigned)
 

@@ -2,9 +2,12 @@ package store
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // WebhookWrite is a validated webhook.
@@ -12,7 +15,7 @@ type WebhookWrite struct {
 	WebhookKey
 	// Replaces is the revision that the caller has read, or nil if it found no webhook.
 	Replaces *uuid.UUID
-	Settings RawJSON
+	Settings json.RawMessage
 	Secrets  []byte
 	// KeyID names the key that Secrets is encrypted with, if any.
 	KeyID string
@@ -35,9 +38,9 @@ const (
 
 // PutWebhook replaces a webhook, or creates it with its queue and its group if the tenant has fewer than
 // limit (webhook_put_v1). view is as from GetWebhook, and nil if the write was rejected.
-func (s *Store) PutWebhook(ctx context.Context, in WebhookWrite, limit int) (status WebhookPutStatus, view RawJSON, err error) {
+func (s *Store) PutWebhook(ctx context.Context, in WebhookWrite, limit int) (status WebhookPutStatus, view json.RawMessage, err error) {
 	const call = `SELECT r_status, r_view FROM queen.webhook_put_v1($1, $2, $3, $4, $5, $6, NULLIF($7, ''), $8, $9, $10)`
-	err = s.of(in.Tenant).confirmed().scanOne(ctx, "put webhook", call, []any{
+	err = sqlcall.For(s.db, in.Tenant).Confirmed().Row(ctx, "put webhook", call, []any{
 		in.Tenant, in.Queue, in.Group, in.Replaces, in.Settings, in.Secrets, in.KeyID, in.HasOldSecret, in.SecretChanged, limit,
 	}, &status, (*[]byte)(&view))
 	view, err = s.openingWebhooks()(view, err)
@@ -45,14 +48,14 @@ func (s *Store) PutWebhook(ctx context.Context, in WebhookWrite, limit int) (sta
 }
 
 // openingWebhooks is opening for the responses of endpoints, in the webhooks at a path.
-func (s *Store) openingWebhooks(path ...string) func(RawJSON, error) (RawJSON, error) {
+func (s *Store) openingWebhooks(path ...string) func(json.RawMessage, error) (json.RawMessage, error) {
 	last, recent := s.opening(responseField, append(slices.Clip(path), "lastError")...), s.opening(responseField, append(path, "recentErrors")...)
-	return func(doc RawJSON, err error) (RawJSON, error) { return recent(last(doc, err)) }
+	return func(doc json.RawMessage, err error) (json.RawMessage, error) { return recent(last(doc, err)) }
 }
 
 // WebhookDefinition returns a webhook with its secrets, or nil (webhook_definition_v1).
 func (s *Store) WebhookDefinition(ctx context.Context, key WebhookKey) (w *Webhook, err error) {
-	err = s.of(key.Tenant).scanOne(ctx, "read webhook", `SELECT (SELECT queen.webhook_definition_v1(w) FROM queen.webhook_named_v1($1, $2, $3) AS w)`,
+	err = sqlcall.For(s.db, key.Tenant).Row(ctx, "read webhook", `SELECT (SELECT queen.webhook_definition_v1(w) FROM queen.webhook_named_v1($1, $2, $3) AS w)`,
 		[]any{key.Tenant, key.Queue, key.Group}, &w)
 	return w, err
 }
@@ -60,24 +63,24 @@ func (s *Store) WebhookDefinition(ctx context.Context, key WebhookKey) (w *Webho
 // FindWebhookForDelete reports whether a webhook exists (webhook_find_for_delete_v1). A repeated deletion
 // relies on the result false, which therefore waits for the synchronous standbys.
 func (s *Store) FindWebhookForDelete(ctx context.Context, key WebhookKey) (exists bool, err error) {
-	err = s.of(key.Tenant).confirmedIf(func() bool { return !exists }).scanOne(ctx, "find webhook",
+	err = sqlcall.For(s.db, key.Tenant).ConfirmedIf(func() bool { return !exists }).Row(ctx, "find webhook",
 		`SELECT queen.webhook_find_for_delete_v1($1, $2, $3)`, []any{key.Tenant, key.Queue, key.Group}, &exists)
 	return exists, err
 }
 
 // GetWebhook returns a webhook as a response shows it, or nil (webhook_get_v1). withQuery includes the
 // path and query of its URL, and the responses of its endpoint.
-func (s *Store) GetWebhook(ctx context.Context, key WebhookKey, withQuery bool) (RawJSON, error) {
+func (s *Store) GetWebhook(ctx context.Context, key WebhookKey, withQuery bool) (json.RawMessage, error) {
 	return s.openingWebhooks()(
-		s.of(key.Tenant).rawJSON(ctx, "get webhook", `SELECT queen.webhook_get_v1($1, $2, $3, $4)`, key.Tenant, key.Queue, key.Group, withQuery))
+		sqlcall.For(s.db, key.Tenant).JSON(ctx, "get webhook", `SELECT queen.webhook_get_v1($1, $2, $3, $4)`, key.Tenant, key.Queue, key.Group, withQuery))
 }
 
 // ListWebhooks returns a page of a tenant's webhooks by queue and group (webhooks_list_v1). queue filters
 // unless it is empty, and withQuery is as for GetWebhook.
-func (s *Store) ListWebhooks(ctx context.Context, tenant uuid.UUID, queue string, page SortedPage, withQuery bool) (RawJSON, error) {
+func (s *Store) ListWebhooks(ctx context.Context, scope sqlcall.Scope, queue string, page SortedPage, withQuery bool) (json.RawMessage, error) {
 	return s.openingWebhooks("webhooks")(
-		s.of(tenant).rawJSON(ctx, "list webhooks", `SELECT queen.webhooks_list_v1($1, NULLIF($2, ''), $3, $4, $5, $6)`,
-			tenant, queue, page.Rank, page.After, page.Limit, withQuery))
+		sqlcall.Within(s.db, scope).JSON(ctx, "list webhooks", `SELECT queen.webhooks_list_v1($1, NULLIF($2, ''), $3, $4, $5, $6)`,
+			scope.Tenant, queue, page.Rank, page.After, page.Limit, withQuery))
 }
 
 // WebhookKey names a webhook.
@@ -90,10 +93,10 @@ type WebhookKey struct {
 // Webhook is what a broker needs to send the requests of a webhook (webhook_definition_v1).
 type Webhook struct {
 	WebhookKey
-	ID       uuid.UUID `json:"id"`
-	Revision uuid.UUID `json:"revision"`
-	Settings RawJSON   `json:"settings"`
-	Secrets  []byte    `json:"secrets"`
+	ID       uuid.UUID       `json:"id"`
+	Revision uuid.UUID       `json:"revision"`
+	Settings json.RawMessage `json:"settings"`
+	Secrets  []byte          `json:"secrets"`
 	// KeyID names the key that Secrets is encrypted with, if any.
 	KeyID string `json:"keyId"`
 	// SecretAgeMs is the time since the last change of the secret.

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
@@ -22,7 +23,7 @@ const manyWebhooks = 1000
 func webhookWrite(queue, group string) store.WebhookWrite {
 	return store.WebhookWrite{
 		WebhookKey: store.WebhookKey{Tenant: store.DefaultTenant(), Queue: queue, Group: group}, Secrets: []byte(`{}`),
-		Settings: store.RawJSON(`{"url":"http://localhost/in?token=1","subscriptionMode":"new","retryLimit":30}`),
+		Settings: json.RawMessage(`{"url":"http://localhost/in?token=1","subscriptionMode":"new","retryLimit":30}`),
 	}
 }
 
@@ -73,7 +74,7 @@ func TestPutWebhookPositionsOnlyANewGroup(t *testing.T) {
 	b.queued(segment("q", "p", 3))
 	b.exec(`SELECT queen.log_subscribe_v1(tenant_id, id, 'existing', 'all', NULL, FALSE) FROM queen.queues`)
 	all := webhookWrite("q", "all")
-	all.Settings = store.RawJSON(`{"subscriptionMode":"all"}`)
+	all.Settings = json.RawMessage(`{"subscriptionMode":"all"}`)
 	for _, in := range []store.WebhookWrite{all, webhookWrite("q", "new"), webhookWrite("q", "existing")} {
 		b.writeWebhook(in, store.WebhookCreated)
 	}
@@ -141,7 +142,7 @@ func TestPutWebhookRejectsASuspendedTenant(t *testing.T) {
 	b, in := setup(t), webhookWrite("q", "g")
 	b.exec(`INSERT INTO queen.suspended_tenants (tenant_id) VALUES ($1)`, in.Tenant)
 	_, _, err := b.store.PutWebhook(t.Context(), in, 1)
-	require.True(t, store.Suspended(err), err)
+	require.True(t, sqlcall.Suspended(err), err)
 }
 
 func TestWebhookViewShowsTheFirstStateThatHolds(t *testing.T) {
@@ -172,7 +173,7 @@ func TestListWebhooksPagesByQueueAndGroup(t *testing.T) {
 	}
 	list := func(tenant uuid.UUID, queue string, limit int) (names []string) {
 		for at := (store.SortedPage{Limit: limit}); ; {
-			doc, err := b.store.ListWebhooks(t.Context(), tenant, queue, at, false)
+			doc, err := b.store.ListWebhooks(t.Context(), sqlcall.Scope{Tenant: tenant}, queue, at, false)
 			require.NoError(t, err)
 			var page struct {
 				Webhooks []store.WebhookKey

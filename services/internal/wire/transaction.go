@@ -32,6 +32,8 @@ type TxRequest struct {
 	// KV and Timers are the arrays of operations on keys and timers, in the form of
 	// Operations.Array. An absent or empty array is nil.
 	KV, Timers json.RawMessage
+	// Digests identify the request, if the database needs them to recognise a repeat. The front end sets them.
+	Digests []byte
 }
 
 // HasRiders reports whether the transaction has an operation on a key or a timer.

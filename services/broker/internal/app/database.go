@@ -15,7 +15,7 @@ import (
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/schema"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/telemetry"
 )
 
@@ -103,7 +103,7 @@ func (a *App) bufferIfAway(ctx context.Context, err error) bool {
 	if a.core.Connected.Load() || a.spool.LostKey() || newCell {
 		return false
 	}
-	if !a.spool.Away() && dbcall.Outage(err) && store.Classify(err) == store.Transient && !a.db.LoginFailing() {
+	if !a.spool.Away() && dbcall.Outage(err) && sqlcall.Classify(err) == sqlcall.Transient && !a.db.LoginFailing() {
 		a.spool.BeginOutage(ctx, err)
 		close(a.buffering)
 	}

@@ -2,6 +2,7 @@ package app
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -87,7 +88,7 @@ func (f *frontEnd) consume(at admin.Scope, status string) (payloads []string) {
 func TestEngineServesWithoutHTTP(t *testing.T) {
 	t.Parallel()
 	f, ctx, at := serveTenants(t), t.Context(), admin.Scope{Queue: "orders", Group: "billing"}
-	stored := must(f, func(c *entry.Call) (store.RawJSON, error) {
+	stored := must(f, func(c *entry.Call) (json.RawMessage, error) {
 		doc, _, err := f.admin.Configure(ctx, c, wire.ConfigureRequest{Queue: at.Queue, Options: []byte(`{"lease_time":"77"}`)})
 		return doc, err
 	})
@@ -124,7 +125,7 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 
 	purged := must(f, func(c *entry.Call) (admin.Purged, error) { return f.admin.Purge(ctx, c, at.Queue, wire.Purge{}) })
 	require.EqualValues(t, 4, purged[store.PurgeMessages])
-	must(f, func(c *entry.Call) (store.RawJSON, error) { return f.admin.DeleteQueue(ctx, c, at.Queue) })
+	must(f, func(c *entry.Call) (json.RawMessage, error) { return f.admin.DeleteQueue(ctx, c, at.Queue) })
 	require.ErrorIs(t, f.as(entry.Admin, func(c *entry.Call) error { return errorOf(f.admin.Purge(ctx, c, at.Queue, wire.Purge{})) }), entry.ErrNotFound)
 
 	require.Contains(t, f.lines.String(), "subject=shop role=admin tenant="+f.tenant.String()+" operation=delete queue=orders")

@@ -34,7 +34,7 @@ import (
 func New(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Telemetry, log *slog.Logger) (*Core, error) {
 	c := &Core{
 		Config: cfg, DB: db, Telemetry: tel, Logger: log, Keys: db.Keys(),
-		Store: store.NewStrict(db.DB, cfg.Security.Tenancy()), KeysStore: store.NewStrict(keysDB.DB, cfg.Security.Tenancy()),
+		Store: store.New(db.DB), KeysStore: store.New(keysDB.DB),
 		IDs: produce.NewIDs(), Counters: collector.NewCounters(collector.QueuesDefault), Hub: signal.NewHub(),
 	}
 	c.Calls = dbcall.NewRecorder(c.Meter("batches"))

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/queenmq/queen/services/internal/pgdb"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // Texts for errors that do not come from the database server.
@@ -105,10 +105,10 @@ func Detail(err error) string { return DetailAfter(false, err) }
 // committed.
 func DetailAfter(unsure bool, err error) string {
 	text := Cause(err)
-	if store.Suspended(err) {
+	if sqlcall.Suspended(err) {
 		text = "an operator has suspended the tenant, or is moving it to another database"
 	}
-	if text != "" && (unsure || store.Ambiguous(err)) {
+	if text != "" && (unsure || sqlcall.Ambiguous(err)) {
 		text += "; it may have committed the request all the same"
 	}
 	return text
@@ -136,7 +136,7 @@ func outageCause(err error) string {
 	case hasClass(state, "58"):
 		return "the database reports a system error"
 	case hasClass(state, "08"), hasClass(state, "57"),
-		errors.As(err, &network), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF), store.NotSent(err):
+		errors.As(err, &network), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF), sqlcall.NotSent(err):
 		return "the connection to the database was lost"
 	}
 	return ""

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -19,11 +20,11 @@ const (
 // Definite reports whether a failed call is safe to retry and may then succeed, because its
 // transaction was aborted or never started.
 func Definite(err error) bool {
-	switch store.Classify(err) {
-	case store.RetryLater:
+	switch sqlcall.Classify(err) {
+	case sqlcall.RetryLater:
 		return true
-	case store.Transient:
-		return !store.Ambiguous(err)
+	case sqlcall.Transient:
+		return !sqlcall.Ambiguous(err)
 	default:
 		return false
 	}
@@ -31,17 +32,17 @@ func Definite(err error) bool {
 
 // Rejected reports whether a failed call changed nothing and would fail again with the same arguments.
 func Rejected(err error) bool {
-	return err != nil && store.Classify(err) == store.Permanent && !store.Ambiguous(err)
+	return err != nil && sqlcall.Classify(err) == sqlcall.Permanent && !sqlcall.Ambiguous(err)
 }
 
 // Retry calls op until it succeeds, fails with an error that is not Definite, or runs out of time,
 // and returns the last error. No retry starts after the deadline. A running attempt is bounded by
-// pgdb.Until and the statement timeout. store.ErrLocked is left to WhileLocked.
+// pgdb.Until and the statement timeout. sqlcall.ErrLocked is left to WhileLocked.
 func Retry(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
 	ctx = pgdb.Until(ctx, deadline)
 	for attempt := 0; ; attempt++ {
 		err := op(ctx)
-		if err == nil || !Definite(err) || errors.Is(err, store.ErrLocked) || !Pause(ctx, attempt, deadline) {
+		if err == nil || !Definite(err) || errors.Is(err, sqlcall.ErrLocked) || !Pause(ctx, attempt, deadline) {
 			return err
 		}
 	}
@@ -52,7 +53,7 @@ func RetryRead(ctx context.Context, deadline time.Time, op func(context.Context)
 	ctx = pgdb.Until(ctx, deadline)
 	for attempt := 0; ; attempt++ {
 		err := op(ctx)
-		if err == nil || store.Classify(err) == store.Permanent || !Pause(ctx, attempt, deadline) {
+		if err == nil || sqlcall.Classify(err) == sqlcall.Permanent || !Pause(ctx, attempt, deadline) {
 			return err
 		}
 	}
@@ -139,12 +140,12 @@ const (
 )
 
 // WhileLocked calls op with a limit on its waits for cursors, and repeats it until the deadline while
-// it fails with store.ErrLocked. op must acquire its admission slot itself, so that the pauses hold none.
+// it fails with sqlcall.ErrLocked. op must acquire its admission slot itself, so that the pauses hold none.
 func WhileLocked(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
 	wait := CursorWait
 	for attempt := 0; ; attempt++ {
 		err := op(store.WithCursorWait(ctx, wait))
-		if !errors.Is(err, store.ErrLocked) || !Pause(ctx, attempt, deadline) {
+		if !errors.Is(err, sqlcall.ErrLocked) || !Pause(ctx, attempt, deadline) {
 			return err
 		}
 		wait = cursorRetryWait
@@ -171,7 +172,7 @@ func ReadSegments(ctx context.Context, deadline time.Time, s SegmentStore, spans
 			if err == nil {
 				break
 			}
-			if found = make([][]store.Segment, n); store.Classify(err) != store.Permanent {
+			if found = make([][]store.Segment, n); sqlcall.Classify(err) != sqlcall.Permanent {
 				break
 			}
 		}

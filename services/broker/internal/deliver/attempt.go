@@ -51,7 +51,7 @@ type popState struct {
 	peer   *peerClaim // set if the request is that of another broker
 
 	conflation store.Conflation
-	limit      popLimit        // as the last claim found it
+	limit      store.PopLimit  // as the last claim found it
 	givenUp    []store.GivenUp // met by the claims of this attempt
 
 	held       []cachedFrames // cached segments that the database need not send
@@ -157,7 +157,7 @@ func (p *popState) take(ctx context.Context, call func(ctx context.Context, args
 		}
 		var err error
 		began := time.Now()
-		claimed, err = call(p.reportingLimit(ctx), args)
+		claimed, err = call(ctx, args)
 		p.Calls.Fired(ctx, dbcall.Pop, messagesOf(claimed), time.Since(began))
 		return err
 	})
@@ -203,7 +203,7 @@ func (p *popState) args() store.Pop {
 		Tenant: p.req.Tenant, Group: q.Group, Budget: budget, LeaseSeconds: q.LeaseSeconds,
 		Worker: p.worker, AutoAck: q.AutoAck, MaxPartitions: p.partitionLimit(),
 		SubMode: q.SubMode, SubFrom: q.SubFrom, MaxBytes: max(response-int64(budget*p.overhead()), 1), MaxStoredBytes: stored,
-		GivenUp: &p.givenUp,
+		GivenUp: &p.givenUp, Limit: &p.limit,
 	}
 	if p.named() {
 		args.Conflation = &p.conflation
@@ -215,9 +215,7 @@ func (p *popState) args() store.Pop {
 func (p *popState) search(ctx context.Context, args store.Pop) ([]store.Popped, error) {
 	args.Seeding, args.Miss = p.seedSoon, &p.miss
 	p.searched = true
-	if p.waited && p.req.Route != Discover {
-		args.SubMode = "waited:" + args.SubMode
-	}
+	args.Waited = p.waited && p.req.Route != Discover
 	switch p.req.Route {
 	case Specific:
 		args.Known = p.known(p.req.Partition)

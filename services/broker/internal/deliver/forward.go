@@ -125,7 +125,7 @@ func (p *popState) deliverForwarded(ctx context.Context, c *peers.Claimed) (err 
 		p.conflation = c.Conflation
 	}
 	p.chosen = autopilot{batch: c.Autopilot.Batch, partitions: c.Autopilot.Partitions}
-	p.limit = popLimit{Limited: c.RateLimited}
+	p.limit = store.PopLimit{Limited: c.RateLimited}
 	p.cachePolicy()
 	claimed := c.Partitions
 	if p.req.Query.AutoAck && len(claimed) > 0 {

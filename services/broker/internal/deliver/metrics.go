@@ -11,6 +11,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/telemetry"
 	"github.com/queenmq/queen/services/internal/wire"
@@ -95,7 +96,7 @@ func (m *metrics) countResult(ctx context.Context, r Route, messages int, err er
 	case err == nil && messages > 0:
 		o = delivered
 		m.messages[r].Add(int64(messages))
-	case errors.Is(err, ErrOverloaded), errors.Is(err, wire.ErrConflationAutoAck), store.Suspended(err):
+	case errors.Is(err, ErrOverloaded), errors.Is(err, wire.ErrConflationAutoAck), sqlcall.Suspended(err):
 		o = rejected
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil:
 		o = gone

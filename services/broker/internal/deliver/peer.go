@@ -9,6 +9,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/peers"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -137,7 +138,7 @@ func (p *popState) resultForPeer(err error) *peers.Claimed {
 		return &peers.Claimed{Oversize: p.peer.oversize, Failed: p.peer.oversize == 0}
 	}
 	if err != nil {
-		return &peers.Claimed{Failed: true, Unsure: !errors.Is(err, context.Canceled) && store.Ambiguous(err)}
+		return &peers.Claimed{Failed: true, Unsure: !errors.Is(err, context.Canceled) && sqlcall.Ambiguous(err)}
 	}
 	claimed := p.peer.claimed
 	return &peers.Claimed{

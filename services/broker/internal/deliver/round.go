@@ -7,6 +7,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/round"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -184,7 +185,7 @@ func (g *group) claimed(p *popState, c *hotlist.Checkout, claim *round.Claim, to
 	switch {
 	case err != nil:
 		// Without the round's pushes, a parked pop would not have noticed the failure.
-		if store.Ambiguous(err) || took >= claimTimeout && !c.OnlyPushes() {
+		if sqlcall.Ambiguous(err) || took >= claimTimeout && !c.OnlyPushes() {
 			t = turn{kind: aborted, err: err}
 		}
 		p.alone = true
@@ -198,7 +199,7 @@ func (g *group) claimed(p *popState, c *hotlist.Checkout, claim *round.Claim, to
 		if messagesOf(claim.Result.Claimed) >= claim.Budget {
 			g.endThrottle()
 		}
-		p.limit = popLimit{} // a round serves no group that has one
+		p.limit = store.PopLimit{} // a round serves no group that has one
 		c.Return(p.results(&claim.Result))
 		p.metrics.claimed(p.req.Route, len(claim.Result.Claimed), nil)
 		if len(claim.Result.Claimed) > 0 {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -79,7 +80,7 @@ func (p *popState) dropTurn() {
 	case t.kind == served:
 		p.releaseMemory()
 		p.handBack(context.Background(), t.claimed)
-	case t.kind == aborted && store.Ambiguous(t.err):
+	case t.kind == aborted && sqlcall.Ambiguous(t.err):
 		_ = p.abandonLease(context.Background()) // the pop needs no new id
 	case t.end != nil:
 		g.mu.Lock()
@@ -108,7 +109,7 @@ func (p *popState) recoverClaim(ctx context.Context) error {
 	err := p.turn.err
 	p.turn = turn{}
 	p.metrics.claimed(p.req.Route, 0, err)
-	if !store.Ambiguous(err) || p.peer != nil {
+	if !sqlcall.Ambiguous(err) || p.peer != nil {
 		return err
 	}
 	return p.abandonLease(ctx)

@@ -3,8 +3,6 @@ package entry
 import (
 	"bytes"
 	"encoding/json"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // Kind says why a call has failed. A front end maps it to a status of its protocol.
@@ -57,14 +55,14 @@ var (
 
 // Errors for an unknown queue or partition, in the form that the procedures use.
 var (
-	ErrNoQueue     = &ResultError{ErrNotFound, store.RawJSON(`{"error":"Queue not found"}`)}
-	ErrNoPartition = &ResultError{ErrNotFound, store.RawJSON(`{"error":"Partition not found"}`)}
+	ErrNoQueue     = &ResultError{ErrNotFound, json.RawMessage(`{"error":"Queue not found"}`)}
+	ErrNoPartition = &ResultError{ErrNotFound, json.RawMessage(`{"error":"Partition not found"}`)}
 )
 
 // ResultError is a result of a procedure that reports an error.
 type ResultError struct {
 	Reason error
-	Result store.RawJSON // meant for the client
+	Result json.RawMessage // meant for the client
 }
 
 func (e *ResultError) Error() string { return e.Reason.Error() + ": " + string(e.Result) }
@@ -74,7 +72,7 @@ func (e *ResultError) Unwrap() error { return e.Reason }
 // Checked returns a result, or the *ResultError that it reports. A procedure marks an invalid argument
 // with the member "invalid". Apart from that it can fail in only one way, so the caller says what a
 // top-level "error" member means.
-func Checked(doc store.RawJSON, meaning error) (store.RawJSON, error) {
+func Checked(doc json.RawMessage, meaning error) (json.RawMessage, error) {
 	var result struct {
 		Error   json.RawMessage `json:"error"`
 		Invalid json.RawMessage `json:"invalid"`

@@ -10,6 +10,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -61,16 +62,12 @@ func (l *QueueList) Has(queue string) bool {
 	})
 }
 
-// listedKey is the same type as in package pgdb, which is released and gets no new names.
-type listedKey = struct{ ListedQueues struct{} }
-
-// Filtering returns a context in which the procedures that call queen.listed_queues_v1 see only the queues of the list.
-// Their results must not be cached for other callers.
-func (l *QueueList) Filtering(ctx context.Context) context.Context {
-	if l == nil {
-		return ctx
+// Scope returns what the caller may see in lists. Results for a limited caller must not be cached for others.
+func (c *Caller) Scope() sqlcall.Scope {
+	if c.Queues == nil {
+		return sqlcall.Scope{Tenant: c.Tenant}
 	}
-	return context.WithValue(ctx, listedKey{}, l.pattern)
+	return sqlcall.Scope{Tenant: c.Tenant, Queues: c.Queues.pattern}
 }
 
 // OutsideQueues returns the *ForbiddenError for a call that a caller with a QueueList may not make.

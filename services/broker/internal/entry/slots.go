@@ -2,6 +2,7 @@ package entry
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -11,7 +12,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/pgdb"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (
@@ -34,11 +34,11 @@ func NewSlots(admit func(ctx context.Context) (release func(), err error)) *Slot
 }
 
 // Procedure is a database call that returns JSON.
-type Procedure func(ctx context.Context) (store.RawJSON, error)
+type Procedure func(ctx context.Context) (json.RawMessage, error)
 
 // Run calls a procedure once a slot is free. verb names the call in errors, and meaning is the reason
 // of the *ResultError if its result reports an error.
-func (s *Slots) Run(ctx context.Context, verb string, meaning error, procedure Procedure) (store.RawJSON, error) {
+func (s *Slots) Run(ctx context.Context, verb string, meaning error, procedure Procedure) (json.RawMessage, error) {
 	doc, err := InSlot(ctx, s, verb, procedure)
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func (s *Slots) Run(ctx context.Context, verb string, meaning error, procedure P
 }
 
 // Read is like Run, within ReadTimeout.
-func (s *Slots) Read(ctx context.Context, verb string, meaning error, procedure Procedure) (store.RawJSON, error) {
+func (s *Slots) Read(ctx context.Context, verb string, meaning error, procedure Procedure) (json.RawMessage, error) {
 	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
 	return s.Run(ctx, verb, meaning, procedure)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/broker/internal/features/reports"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -23,85 +24,87 @@ type readers struct{ otherReaders }
 // otherReaders supplies the methods that no test calls.
 type otherReaders interface{ reports.Analytics }
 
-func told(reader string, asked any) (store.RawJSON, error) {
+func told(reader string, asked any) (json.RawMessage, error) {
 	return json.Marshal(map[string]any{"reader": reader, "asked": asked})
 }
 
-func (readers) QueueDetail(_ context.Context, _ uuid.UUID, queue string) (store.RawJSON, error) {
+func (readers) QueueDetail(_ context.Context, _ uuid.UUID, queue string) (json.RawMessage, error) {
 	return told("detail", queue)
 }
-func (readers) QueueDepth(_ context.Context, _ uuid.UUID, queue, group string) (store.RawJSON, error) {
+func (readers) QueueDepth(_ context.Context, _ uuid.UUID, queue, group string) (json.RawMessage, error) {
 	if queue == "unknown" {
 		return nil, nil
 	}
 	return told("depth", queue+"/"+group)
 }
-func (readers) QueueTotals(_ context.Context, _ uuid.UUID, queue string) (store.RawJSON, error) {
+func (readers) QueueTotals(_ context.Context, _ uuid.UUID, queue string) (json.RawMessage, error) {
 	return told("totals", queue)
 }
-func (readers) QueueDetailTotals(_ context.Context, _ uuid.UUID, queue string) (store.RawJSON, error) {
+func (readers) QueueDetailTotals(_ context.Context, _ uuid.UUID, queue string) (json.RawMessage, error) {
 	return told("detail totals", queue)
 }
-func (readers) QueueDepthTotals(_ context.Context, _ uuid.UUID, queue, group string) (store.RawJSON, error) {
+func (readers) QueueDepthTotals(_ context.Context, _ uuid.UUID, queue, group string) (json.RawMessage, error) {
 	return told("depth totals", queue+"/"+group)
 }
-func (readers) Overview(context.Context, uuid.UUID) (store.RawJSON, error) {
+func (readers) Overview(context.Context, sqlcall.Scope, bool) (json.RawMessage, error) {
 	return told("overview", nil)
 }
-func (readers) Namespaces(context.Context, uuid.UUID) (store.RawJSON, error) {
+func (readers) Namespaces(context.Context, sqlcall.Scope) (json.RawMessage, error) {
 	return told("namespaces", nil)
 }
-func (readers) Tasks(context.Context, uuid.UUID) (store.RawJSON, error) { return told("tasks", nil) }
-func (readers) PartitionsChanged(_ context.Context, _ uuid.UUID, entries []store.ChangedEntry, floor time.Duration) (store.RawJSON, error) {
+func (readers) Tasks(context.Context, sqlcall.Scope) (json.RawMessage, error) {
+	return told("tasks", nil)
+}
+func (readers) PartitionsChanged(_ context.Context, _ uuid.UUID, entries []store.ChangedEntry, floor time.Duration) (json.RawMessage, error) {
 	return told("changed in "+floor.String(), entries)
 }
-func (readers) StatusQueues(_ context.Context, f store.StatusFilter) (store.RawJSON, error) {
+func (readers) StatusQueues(_ context.Context, f store.StatusFilter) (json.RawMessage, error) {
 	f.Tenant = uuid.Nil
 	return told("queues", f)
 }
-func (readers) RefreshStatsNow(context.Context) (store.RawJSON, error) { return told("refresh", nil) }
-func (readers) PostgresStats(context.Context) (store.RawJSON, error)   { return told("postgres", nil) }
-func (readers) DLQSignatures(_ context.Context, f store.SignatureFilter) (store.RawJSON, error) {
+func (readers) RefreshStatsNow(context.Context) (json.RawMessage, error) { return told("refresh", nil) }
+func (readers) PostgresStats(context.Context) (json.RawMessage, error)   { return told("postgres", nil) }
+func (readers) DLQSignatures(_ context.Context, f store.SignatureFilter) (json.RawMessage, error) {
 	f.Tenant = uuid.Nil
 	return told("signatures", f)
 }
-func (readers) PartitionLiveness(_ context.Context, f store.LivenessFilter) (store.RawJSON, error) {
+func (readers) PartitionLiveness(_ context.Context, f store.LivenessFilter) (json.RawMessage, error) {
 	f.Tenant = uuid.Nil
 	return told("liveness", f)
 }
 
-func series(reader string) func(context.Context, store.TimeseriesFilter) (store.RawJSON, error) {
-	return func(_ context.Context, f store.TimeseriesFilter) (store.RawJSON, error) {
+func series(reader string) func(context.Context, store.TimeseriesFilter) (json.RawMessage, error) {
+	return func(_ context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
 		f.Tenant = uuid.Nil
 		return told(reader, f)
 	}
 }
 
-func (readers) Status(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error) {
+func (readers) Status(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
 	return series("status")(ctx, f)
 }
-func (readers) Analytics(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error) {
+func (readers) Analytics(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
 	return series("volume")(ctx, f)
 }
-func (readers) QueueLag(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error) {
+func (readers) QueueLag(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
 	return series("lag")(ctx, f)
 }
-func (readers) QueueOps(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error) {
+func (readers) QueueOps(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
 	return series("ops")(ctx, f)
 }
-func (readers) QueueParkedReplicas(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error) {
+func (readers) QueueParkedReplicas(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
 	return series("parked")(ctx, f)
 }
-func (readers) RetentionTimeseries(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error) {
+func (readers) RetentionTimeseries(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
 	return series("retention")(ctx, f)
 }
-func (readers) SystemMetrics(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error) {
+func (readers) SystemMetrics(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
 	return series("system")(ctx, f)
 }
-func (readers) WorkerMetrics(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error) {
+func (readers) WorkerMetrics(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
 	return series("worker")(ctx, f)
 }
-func (readers) Workload(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error) {
+func (readers) Workload(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
 	return series("workload")(ctx, f)
 }
 

@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -15,6 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/browse"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -141,10 +143,10 @@ func (l failingBrowser) Message(context.Context, uuid.UUID, uuid.UUID, string) (
 	return nil, l.err
 }
 
-func (l failingBrowser) RecordTrace(context.Context, store.Trace) (store.RawJSON, error) {
+func (l failingBrowser) RecordTrace(context.Context, store.Trace) (json.RawMessage, error) {
 	return nil, l.err
 }
-func (l failingBrowser) TraceNames(context.Context, uuid.UUID, store.PageArgs) (store.RawJSON, error) {
+func (l failingBrowser) TraceNames(context.Context, sqlcall.Scope, store.PageArgs) (json.RawMessage, error) {
 	return nil, l.err
 }
 

@@ -3,6 +3,7 @@ package httpapi_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"io"
 	"net"
 	"net/http"
@@ -32,7 +33,7 @@ func setupResponses(t *testing.T, wait, stall time.Duration) (*bundle, *limits.B
 		p.http.StallTimeout, p.http.FastPath, p.Replies = stall, false, deliver.NewBufferPool(total)
 	})
 	page := bytes.Repeat([]byte("1"), largeResponse)
-	b.dlq = func(store.DLQFilter) (store.RawJSON, error) { return page, nil }
+	b.dlq = func(store.DLQFilter) (json.RawMessage, error) { return page, nil }
 	return b, total
 }
 
@@ -116,10 +117,10 @@ func TestBulkyResponsesAreRenderedOneAtATime(t *testing.T) {
 	t.Parallel()
 	b, _ := setupResponses(t, 1500*time.Millisecond, time.Hour)
 	rendering := make(chan struct{}, 2)
-	b.dlq = func(store.DLQFilter) (store.RawJSON, error) {
+	b.dlq = func(store.DLQFilter) (json.RawMessage, error) {
 		rendering <- struct{}{}
 		<-t.Context().Done()
-		return store.RawJSON(`{}`), nil
+		return json.RawMessage(`{}`), nil
 	}
 	conn, _ := b.dial()
 	_, err := io.WriteString(conn, "GET /api/v1/dlq HTTP/1.1\r\nHost: x\r\n\r\n")

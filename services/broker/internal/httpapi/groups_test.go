@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -40,7 +41,7 @@ func (f *groupsFake) twoSteps(step store.GroupStep, err error) (store.GroupStep,
 	if err != nil {
 		return store.GroupStep{}, err
 	}
-	return store.GroupStep{More: !step.More, Answer: store.RawJSON(fmt.Sprintf(`{"success": true, "calls": %d}`, len(f.calls)))}, nil
+	return store.GroupStep{More: !step.More, Answer: json.RawMessage(fmt.Sprintf(`{"success": true, "calls": %d}`, len(f.calls)))}, nil
 }
 
 func (f *groupsFake) SeekStep(_ context.Context, _ uuid.UUID, queue, group string, to store.SeekTo, step store.GroupStep) (store.GroupStep, error) {
@@ -52,7 +53,7 @@ func (f *groupsFake) DeleteGroupStep(_ context.Context, _ uuid.UUID, queue, grou
 }
 
 func (f *groupsFake) DeleteGroupLabels(_ context.Context, _ uuid.UUID, group string, metadata bool) (store.GroupStep, error) {
-	return store.GroupStep{Answer: store.RawJSON(`{}`)}, f.call("labels of %s %t", group, metadata)
+	return store.GroupStep{Answer: json.RawMessage(`{}`)}, f.call("labels of %s %t", group, metadata)
 }
 
 func (f *groupsFake) GroupQueues(_ context.Context, _ uuid.UUID, group string) ([]string, error) {

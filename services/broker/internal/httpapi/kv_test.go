@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
@@ -37,7 +38,7 @@ type failing struct {
 	calls int
 }
 
-func (f *failing) KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (store.RawJSON, error) {
+func (f *failing) KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
 	f.calls++
 	if f.err != nil {
 		return nil, f.err
@@ -45,7 +46,7 @@ func (f *failing) KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMes
 	return f.Store.KVApply(ctx, tenant, ops)
 }
 
-func (f *failing) KVNamespaces(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error) {
+func (f *failing) KVNamespaces(ctx context.Context, tenant sqlcall.Scope) (json.RawMessage, error) {
 	if f.err != nil {
 		return nil, f.err
 	}
@@ -361,17 +362,17 @@ func TestUnreadableKeyResultsAreServerErrors(t *testing.T) {
 // fixed is a store that always returns the same result.
 type fixed string
 
-func (f fixed) KVApply(context.Context, uuid.UUID, json.RawMessage) (store.RawJSON, error) {
-	return store.RawJSON(f), nil
+func (f fixed) KVApply(context.Context, uuid.UUID, json.RawMessage) (json.RawMessage, error) {
+	return json.RawMessage(f), nil
 }
-func (f fixed) KVTogether(context.Context, uuid.UUID, json.RawMessage) (store.RawJSON, error) {
-	return store.RawJSON(f), nil
+func (f fixed) KVTogether(context.Context, uuid.UUID, json.RawMessage) (json.RawMessage, error) {
+	return json.RawMessage(f), nil
 }
-func (f fixed) KVList(context.Context, uuid.UUID, store.KVPage) (store.RawJSON, error) {
-	return store.RawJSON(f), nil
+func (f fixed) KVList(context.Context, uuid.UUID, store.KVPage) (json.RawMessage, error) {
+	return json.RawMessage(f), nil
 }
-func (f fixed) KVNamespaces(context.Context, uuid.UUID) (store.RawJSON, error) {
-	return store.RawJSON(f), nil
+func (f fixed) KVNamespaces(context.Context, sqlcall.Scope) (json.RawMessage, error) {
+	return json.RawMessage(f), nil
 }
 
 // openGate allows every request.

@@ -31,8 +31,8 @@ func TestProcedureResultsPassUnchanged(t *testing.T) {
 		`not json`:                                      {200, 200},
 		`{"deleted":false,"message":"Queue not found"}`: {200, 200},
 	} {
-		b.configure = func(string, json.RawMessage, bool) (store.RawJSON, error) { return store.RawJSON(result), nil }
-		b.queues = func(string, string) (store.RawJSON, error) { return store.RawJSON(result), nil }
+		b.configure = func(string, json.RawMessage, bool) (json.RawMessage, error) { return json.RawMessage(result), nil }
+		b.queues = func(string, string) (json.RawMessage, error) { return json.RawMessage(result), nil }
 		b.want("GET", "/api/v1/resources/queues/q", "", status.lookup, result)
 		b.want("POST", "/api/v1/configure", `{"queue":"q"}`, status.other, result)
 		b.want("GET", "/api/v1/resources/queues", "", status.other, result)
@@ -54,8 +54,8 @@ func TestChangedQueuesAreAnnounced(t *testing.T) {
 	b := setup(t)
 	b.call("POST", "/api/v1/configure", `{"queue":"one"}`)
 	b.call("DELETE", "/api/v1/resources/queues/two", "")
-	b.configure = func(string, json.RawMessage, bool) (store.RawJSON, error) {
-		return store.RawJSON(`{"error":"refused"}`), nil
+	b.configure = func(string, json.RawMessage, bool) (json.RawMessage, error) {
+		return json.RawMessage(`{"error":"refused"}`), nil
 	}
 	b.call("POST", "/api/v1/configure", `{"queue":"three"}`)
 	require.Equal(t, []string{"one", "two deleted"}, b.changed)
@@ -78,9 +78,9 @@ func TestCallErrorsNameTheCall(t *testing.T) {
 			}
 			return fmt.Sprintf(`{"error":"`+text+`"}`, verb)
 		}
-		b.configure = func(string, json.RawMessage, bool) (store.RawJSON, error) { return nil, cause }
-		b.queues = func(string, string) (store.RawJSON, error) { return nil, cause }
-		b.dlq = func(store.DLQFilter) (store.RawJSON, error) { return nil, cause }
+		b.configure = func(string, json.RawMessage, bool) (json.RawMessage, error) { return nil, cause }
+		b.queues = func(string, string) (json.RawMessage, error) { return nil, cause }
+		b.dlq = func(store.DLQFilter) (json.RawMessage, error) { return nil, cause }
 		b.want("POST", "/api/v1/configure", `{"queue":"q"}`, status, response("configure"))
 		b.want("GET", "/api/v1/resources/queues", "", status, response("queue list"))
 		b.want("GET", "/api/v1/resources/queues/q", "", status, response("queue lookup"))
@@ -93,9 +93,9 @@ func TestDLQFilters(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	seen := make(chan store.DLQFilter, 1)
-	b.dlq = func(f store.DLQFilter) (store.RawJSON, error) {
+	b.dlq = func(f store.DLQFilter) (json.RawMessage, error) {
 		seen <- f
-		return store.RawJSON(`{}`), nil
+		return json.RawMessage(`{}`), nil
 	}
 	at := time.Date(2026, 3, 1, 8, 0, 0, 0, time.UTC)
 	for query, want := range map[string]store.DLQFilter{

@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -11,7 +12,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // Management calls pass admission control and release their slots.
@@ -32,10 +32,10 @@ func TestManagementCallsAreAdmitted(t *testing.T) {
 	})
 	const calls = 12
 	arrived, open := make(chan struct{}, calls), make(chan struct{})
-	b.queues = func(string, string) (store.RawJSON, error) {
+	b.queues = func(string, string) (json.RawMessage, error) {
 		arrived <- struct{}{}
 		<-open
-		return store.RawJSON(`{}`), nil
+		return json.RawMessage(`{}`), nil
 	}
 	var work sync.WaitGroup
 	for range calls {

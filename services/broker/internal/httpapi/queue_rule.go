@@ -15,7 +15,7 @@ type QueueRule int
 const (
 	// Named routes have their queues checked: by the guard if the path names one, and otherwise by their handlers.
 	Named QueueRule = iota + 1
-	// Listed routes call only procedures that apply queen.listed_queues_v1.
+	// Listed routes call only procedures that apply queen.listed_queues_v1, within the caller's Scope.
 	Listed
 	// NoQueues routes show and change nothing of any queue.
 	NoQueues
@@ -46,10 +46,7 @@ func impliedRule(path string, op *entry.Operation) QueueRule {
 
 // applyQueueRule is the part of the guard for a caller that is limited to some queues.
 func (c *Exchange) applyQueueRule(r *Route) error {
-	switch {
-	case r.Queues == Listed:
-		c.SetRequest(c.Request().WithContext(c.Call.Queues.Filtering(c.Ctx())))
-	case r.Queues != Named && r.Queues != NoQueues:
+	if r.Queues != Named && r.Queues != Listed && r.Queues != NoQueues {
 		return entry.ErrAllQueues
 	}
 	if !strings.Contains(r.Path, queueParam) {

@@ -13,7 +13,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 	"github.com/queenmq/queen/services/internal/logging"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -66,7 +65,7 @@ func (c *Exchange) Result(body []byte, err error) error {
 }
 
 // Extended returns the JSON object doc with the members of more appended.
-func Extended(doc store.RawJSON, more any) store.RawJSON {
+func Extended(doc json.RawMessage, more any) json.RawMessage {
 	members, err := json.Marshal(more)
 	if err != nil || len(members) < 2 { // strings and booleans always encode
 		return doc

@@ -44,6 +44,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/transact"
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/telemetry"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
@@ -62,9 +63,9 @@ type fakes struct {
 	ackErr    error // fails the whole ack request
 	extend    func(lease string, seconds int) (wire.ExtendResult, error)
 	run       func(req wire.TxRequest) (wire.TxResponse, error)
-	configure func(queue string, options json.RawMessage, merge bool) (store.RawJSON, error)
-	queues    func(verb, queue string) (store.RawJSON, error)
-	dlq       func(f store.DLQFilter) (store.RawJSON, error)
+	configure func(queue string, options json.RawMessage, merge bool) (json.RawMessage, error)
+	queues    func(verb, queue string) (json.RawMessage, error)
+	dlq       func(f store.DLQFilter) (json.RawMessage, error)
 	ping      func(ctx context.Context) error
 	modes     modesFake
 	replies   *deliver.BufferPool
@@ -94,14 +95,14 @@ func newFakes() *fakes {
 		run: func(wire.TxRequest) (wire.TxResponse, error) {
 			return wire.TxResponse{TransactionID: "tx", Success: true}, nil
 		},
-		configure: func(queue string, _ json.RawMessage, _ bool) (store.RawJSON, error) {
-			return store.RawJSON(`{"configured":true,"queue":"` + queue + `"}`), nil
+		configure: func(queue string, _ json.RawMessage, _ bool) (json.RawMessage, error) {
+			return json.RawMessage(`{"configured":true,"queue":"` + queue + `"}`), nil
 		},
-		queues: func(verb, queue string) (store.RawJSON, error) {
+		queues: func(verb, queue string) (json.RawMessage, error) {
 			return json.Marshal(map[string]string{"verb": verb, "queue": queue})
 		},
-		dlq: func(store.DLQFilter) (store.RawJSON, error) {
-			return store.RawJSON(`{"messages":[],"pagination":{"limit":100,"offset":0},"total":0}`), nil
+		dlq: func(store.DLQFilter) (json.RawMessage, error) {
+			return json.RawMessage(`{"messages":[],"pagination":{"limit":100,"offset":0},"total":0}`), nil
 		},
 		ping: func(context.Context) error { return nil },
 	}
@@ -146,22 +147,22 @@ func (f ackFake) Extend(_ context.Context, _ uuid.UUID, lease string, seconds in
 func (f txFake) Run(_ context.Context, _ uuid.UUID, _ string, req wire.TxRequest) (wire.TxResponse, error) {
 	return f.run(req)
 }
-func (f storeFake) Configure(_ context.Context, _ uuid.UUID, queue string, options json.RawMessage, merge bool) (store.RawJSON, error) {
+func (f storeFake) Configure(_ context.Context, _ uuid.UUID, queue string, options json.RawMessage, merge bool) (json.RawMessage, error) {
 	return f.configure(queue, options, merge)
 }
-func (f storeFake) DeleteQueue(_ context.Context, _ uuid.UUID, queue string) (store.RawJSON, error) {
+func (f storeFake) DeleteQueue(_ context.Context, _ uuid.UUID, queue string) (json.RawMessage, error) {
 	return f.queues("delete", queue)
 }
-func (f storeFake) ListQueues(_ context.Context, _ uuid.UUID, cached bool) (store.RawJSON, error) {
+func (f storeFake) ListQueues(_ context.Context, _ sqlcall.Scope, cached bool) (json.RawMessage, error) {
 	if cached {
 		return f.queues("list cached", "")
 	}
 	return f.queues("list", "")
 }
-func (f storeFake) GetQueue(_ context.Context, _ uuid.UUID, queue string) (store.RawJSON, error) {
+func (f storeFake) GetQueue(_ context.Context, _ uuid.UUID, queue string) (json.RawMessage, error) {
 	return f.queues("get", queue)
 }
-func (f deadLettersFake) DLQMessages(_ context.Context, filter store.DLQFilter) (store.RawJSON, error) {
+func (f deadLettersFake) DLQMessages(_ context.Context, filter store.DLQFilter) (json.RawMessage, error) {
 	return f.dlq(filter)
 }
 func (f dbFake) Health(ctx context.Context) error { return f.ping(ctx) }

@@ -17,6 +17,7 @@ import (
 	"github.com/queenmq/queen/services/internal/crosssite"
 	"github.com/queenmq/queen/services/internal/envelope"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -70,7 +71,7 @@ func classify(err error) failure {
 	if errors.As(err, &rejection) {
 		code = rejection.Code
 	}
-	noKey, lacksKey := store.MissingKey(err)
+	noKey, lacksKey := sqlcall.MissingKey(err)
 	switchedOff := code == limits.CodeKVDisabled || code == limits.CodeTimersDisabled
 	switch {
 	case errors.As(err, &denied) && denied.Kind == auth.Unauthenticated:
@@ -84,7 +85,7 @@ func classify(err error) failure {
 	case errors.As(err, &forbidden):
 		return failure{status: http.StatusForbidden, text: forbidden.Error(), code: forbidden.Code, detail: forbidden.Detail}
 
-	case store.Suspended(err): // in the same form on every route
+	case sqlcall.Suspended(err): // in the same form on every route
 		return failure{status: http.StatusServiceUnavailable, text: dbcall.ErrorText(err), code: codeSuspended, detail: dbcall.Detail(err)}
 	case errors.As(err, &inMemory): // by its code, regardless of its cause
 		return failure{status: cmp.Or(ephemeralStatuses[inMemory.Code], http.StatusInternalServerError), text: inMemory.Text, code: inMemory.Code}
@@ -149,8 +150,8 @@ func classify(err error) failure {
 		return failure{status: http.StatusServiceUnavailable}
 	case errors.Is(err, limits.ErrResponses):
 		return failure{status: http.StatusServiceUnavailable, text: limits.ErrResponses.Error()}
-	case errors.Is(err, store.ErrLocked):
-		return failure{status: http.StatusServiceUnavailable, text: store.ErrLocked.Error(), detail: lockedDetail}
+	case errors.Is(err, sqlcall.ErrLocked):
+		return failure{status: http.StatusServiceUnavailable, text: sqlcall.ErrLocked.Error(), detail: lockedDetail}
 	case errors.Is(err, produce.ErrMaintenance):
 		return failure{status: http.StatusInternalServerError}
 	case errors.Is(err, pgdb.ErrPool), errors.Is(err, deliver.ErrPool):
@@ -210,7 +211,7 @@ func (f failure) retryLater() bool {
 // codeSuspended is the code of the response to a suspended tenant.
 const codeSuspended = "tenant_suspended"
 
-// lockedDetail explains store.ErrLocked.
+// lockedDetail explains sqlcall.ErrLocked.
 const lockedDetail = "another transaction kept a row locked that the request needs; queen.ack locks its cursor until its transaction ends"
 
 // kindStatuses is the part of classify for the errors of features.

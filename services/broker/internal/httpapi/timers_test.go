@@ -31,29 +31,29 @@ import (
 // timersFake returns a description of each call as its result.
 type timersFake struct{ rejection error }
 
-func (f *timersFake) response(format string, args ...any) (store.RawJSON, error) {
+func (f *timersFake) response(format string, args ...any) (json.RawMessage, error) {
 	if f.rejection != nil {
 		return nil, f.rejection
 	}
 	return json.Marshal(fmt.Sprintf(format, args...))
 }
 
-func (f *timersFake) Apply(_ context.Context, _ uuid.UUID, sub string, ops json.RawMessage) (store.RawJSON, error) {
+func (f *timersFake) Apply(_ context.Context, _ uuid.UUID, sub string, ops json.RawMessage) (json.RawMessage, error) {
 	if f.rejection != nil {
 		return nil, f.rejection
 	}
 	return slices.Clone(ops), nil
 }
 
-func (f *timersFake) Cancel(_ context.Context, _ uuid.UUID, queue, key, txn string) (store.RawJSON, error) {
+func (f *timersFake) Cancel(_ context.Context, _ uuid.UUID, queue, key, txn string) (json.RawMessage, error) {
 	return f.response("cancel %s|%s|%s", queue, key, txn)
 }
 
-func (f *timersFake) Peek(_ context.Context, _ uuid.UUID, queue, key string) (store.RawJSON, error) {
+func (f *timersFake) Peek(_ context.Context, _ uuid.UUID, queue, key string) (json.RawMessage, error) {
 	return f.response("peek %s|%s", queue, key)
 }
 
-func (f *timersFake) List(_ context.Context, _ uuid.UUID, queue, after string, limit int) (store.RawJSON, error) {
+func (f *timersFake) List(_ context.Context, _ uuid.UUID, queue, after string, limit int) (json.RawMessage, error) {
 	return f.response("list %s|%s|%d", queue, after, limit)
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/logging"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
@@ -80,10 +80,10 @@ func (w *Suspensions) Assume(s *Suspended) {
 // Current returns the set of the last read.
 func (w *Suspensions) Current() *Suspended { return w.set.Load() }
 
-// Known returns store.SuspendedError if the tenant was suspended at the last read. It does not block.
+// Known returns sqlcall.SuspendedError if the tenant was suspended at the last read. It does not block.
 func (w *Suspensions) Known(tenant uuid.UUID) error {
 	if w != nil && w.Current().Tenants[tenant] {
-		return store.SuspendedError(tenant)
+		return sqlcall.SuspendedError(tenant)
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ type wait struct {
 	cancel context.CancelCauseFunc
 }
 
-// WhileActive returns a context that also ends when the tenant is suspended, with store.SuspendedError as its cause.
+// WhileActive returns a context that also ends when the tenant is suspended, with sqlcall.SuspendedError as its cause.
 func (w *Suspensions) WhileActive(ctx context.Context, tenant uuid.UUID) (context.Context, context.CancelFunc) {
 	if w == nil {
 		return context.WithCancel(ctx)

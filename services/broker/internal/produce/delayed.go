@@ -89,7 +89,7 @@ func (r *pushRequest) stage(ctx context.Context, deadline time.Time) error {
 	ctx = context.WithoutCancel(ctx)
 	var repeats []delayedRepeat
 	err := dbcall.Retry(ctx, deadline, func(ctx context.Context) (err error) {
-		if repeats, err = r.submitDelayed(ctx, false); store.MustEncrypt(err) {
+		if repeats, err = r.submitDelayed(ctx, false); sqlcall.MustEncrypt(err) {
 			repeats, err = r.submitDelayed(ctx, true)
 		}
 		return err

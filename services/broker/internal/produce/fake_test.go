@@ -17,7 +17,7 @@ import (
 	"github.com/queenmq/queen/services/internal/store"
 )
 
-// One error for each class that store.Classify distinguishes.
+// One error for each class that sqlcall.Classify distinguishes.
 var (
 	errAborted   error = &pgconn.PgError{Severity: "ERROR", Code: "40P01", Message: "deadlock detected"}
 	errUndefined error = &pgconn.PgError{Severity: "ERROR", Code: "42883", Message: "function does not exist"}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -36,7 +37,7 @@ func (m *fuserMetrics) call(ctx context.Context, segments []store.PushSegment, e
 		calls = m.committed
 	case dbcall.Definite(err):
 		calls = m.aborted
-	case store.Ambiguous(err):
+	case sqlcall.Ambiguous(err):
 		calls = m.ambiguous
 	}
 	calls.Add(ctx, 1)

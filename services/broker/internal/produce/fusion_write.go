@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -109,20 +110,20 @@ func (w *writer) submit(bundle []*pendingSegment, wait store.LockWait) (again, l
 		switch {
 		case err == nil:
 			return w.apply(bundle, results)
-		case wait == store.SkipLocked && store.Locked(err):
+		case wait == store.SkipLocked && sqlcall.Locked(err):
 			// Something other than a partition's row was locked, and the error does not say for which segment.
 			if half := len(bundle) / 2; half > 0 {
 				bundle = append(w.run(bundle[:half:half], wait), w.run(bundle[half:], wait)...)
 			}
 			return nil, bundle
-		case wait == store.LockWait(busyWait) && store.Locked(err):
+		case wait == store.LockWait(busyWait) && sqlcall.Locked(err):
 			for _, seg := range bundle {
 				seg.submitted = false // it ended before it wrote anything
 			}
 			return nil, bundle
-		case store.Suspended(err):
+		case sqlcall.Suspended(err):
 			return w.withoutSuspended(bundle, err), nil
-		case store.MustEncrypt(err):
+		case sqlcall.MustEncrypt(err):
 			for _, seg := range bundle {
 				seg.packed, seg.recheck = false, true
 			}
@@ -130,7 +131,7 @@ func (w *writer) submit(bundle []*pendingSegment, wait store.LockWait) (again, l
 			if slices.ContainsFunc(bundle, (*pendingSegment).hasAbandoned) {
 				continue // a revoked fence must not use up the time of the other requests
 			}
-		case store.Ambiguous(err):
+		case sqlcall.Ambiguous(err):
 			if bundle = w.pause(attempt, bundle, err); len(bundle) > 0 {
 				bundle = w.resolve(bundle, this, err)
 			}
@@ -249,7 +250,7 @@ func (w *writer) call(bundle []*pendingSegment, wait store.LockWait, fence int64
 			w.Stored(store.KnownPush{PartitionID: results[0].PartitionID, LastOffset: results[0].BaseOffset + int64(segments[0].Count) - 1})
 		}
 	}
-	if store.Ambiguous(err) {
+	if sqlcall.Ambiguous(err) {
 		for _, seg := range bundle {
 			for _, m := range seg.messages {
 				m.Fence = fence
@@ -308,7 +309,7 @@ func (w *writer) pause(attempt int, bundle []*pendingSegment, cause error) []*pe
 
 // withoutSuspended fails the segments of the tenant that cause names, and returns the others.
 func (w *writer) withoutSuspended(bundle []*pendingSegment, cause error) (others []*pendingSegment) {
-	tenant, _ := store.SuspendedTenant(cause)
+	tenant, _ := sqlcall.SuspendedTenant(cause)
 	for _, seg := range bundle {
 		if seg.partition.Tenant != tenant {
 			others = append(others, seg)
@@ -370,7 +371,7 @@ func (w *writer) inOrder(pieces []*pendingSegment) {
 
 // retryable reports whether a message failed but may be stored when it is sent again.
 func (m *Message) retryable() bool {
-	return m.Outcome == Failed && (store.Classify(m.Err) != store.Permanent || store.Suspended(m.Err))
+	return m.Outcome == Failed && (sqlcall.Classify(m.Err) != sqlcall.Permanent || sqlcall.Suspended(m.Err))
 }
 
 // reject fails the remaining messages of a segment, which are not stored or not known to be stored.

@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/segment"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -176,7 +176,7 @@ func (r *pushRequest) parts(deadline time.Time) []Part {
 func overloaded(m *Message) bool { return errors.Is(m.Err, limits.ErrOverloaded) }
 
 // suspended reports whether a message is certainly not stored, because its tenant is suspended.
-func suspended(m *Message) bool { return store.Suspended(m.Err) && !m.Unsure() }
+func suspended(m *Message) bool { return sqlcall.Suspended(m.Err) && !m.Unsure() }
 
 // every reports whether all messages meet a condition.
 func every(parts []Part, meets func(*Message) bool) bool {
@@ -209,9 +209,9 @@ func (r *pushRequest) record(res *wire.PushResult, out *Message) {
 		res.Status, res.MessageID, r.stored = wire.StatusDuplicate, out.Original, true
 	default:
 		res.Status, res.Error, res.Detail = wire.StatusFailed, dbcall.ErrorText(out.Err), dbcall.DetailAfter(out.Unsure(), out.Err)
-		_, noKey := store.MissingKey(out.Err) // another broker may have one
-		r.outage = r.outage || noKey || dbcall.Unavailable(out.Err) || errors.Is(out.Err, ErrUnavailable) || store.Suspended(out.Err)
-		r.broken = r.broken || !errors.Is(out.Err, limits.ErrOverloaded) && !store.Suspended(out.Err)
+		_, noKey := sqlcall.MissingKey(out.Err) // another broker may have one
+		r.outage = r.outage || noKey || dbcall.Unavailable(out.Err) || errors.Is(out.Err, ErrUnavailable) || sqlcall.Suspended(out.Err)
+		r.broken = r.broken || !errors.Is(out.Err, limits.ErrOverloaded) && !sqlcall.Suspended(out.Err)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/meters"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/telemetry"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -99,14 +99,14 @@ func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string
 		case every(parts, overloaded):
 			return nil, ErrOverloaded
 		case every(parts, suspended):
-			return nil, store.SuspendedError(tenant)
+			return nil, sqlcall.SuspendedError(tenant)
 		}
 		r.collect(parts)
 	}
 	// Delayed items come last, so that a short delay cannot overtake the others.
 	if len(delays) > 0 {
-		if err := r.stage(ctx, deadline); store.Suspended(err) && len(delays) == len(items) {
-			return nil, store.SuspendedError(tenant)
+		if err := r.stage(ctx, deadline); sqlcall.Suspended(err) && len(delays) == len(items) {
+			return nil, sqlcall.SuspendedError(tenant)
 		}
 	}
 	s.metrics.results(r.results)

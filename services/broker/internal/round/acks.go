@@ -11,6 +11,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -86,7 +87,7 @@ func (r *Runner) Ack(ctx context.Context, rows []store.AckRow) ([]AckResult, err
 			left = append(left, i)
 		case errors.Is(a.err, limits.ErrOverloaded):
 			results[i] = AckResult{State: Failed, Err: a.err}
-		case store.Ambiguous(a.err):
+		case sqlcall.Ambiguous(a.err):
 			results[i] = AckResult{State: Unknown, Err: a.err}
 		case a.err != nil, !a.acked[i]:
 			left = append(left, i)
@@ -211,9 +212,9 @@ func (r *Runner) ackAlone(ctx context.Context, calls *dbcall.RetrySeries, deadli
 		switch {
 		case err == nil:
 			results[i] = resultOf(&out[n])
-		case errors.Is(err, store.ErrLocked), len(rows) > 1 && dbcall.Rejected(err) && !store.Suspended(err):
+		case errors.Is(err, sqlcall.ErrLocked), len(rows) > 1 && dbcall.Rejected(err) && !sqlcall.Suspended(err):
 			results[i] = AckResult{State: Rejected}
-		case store.Ambiguous(err) && !errors.Is(err, limits.ErrOverloaded):
+		case sqlcall.Ambiguous(err) && !errors.Is(err, limits.ErrOverloaded):
 			results[i] = AckResult{State: Unknown, Err: err}
 		default:
 			results[i] = AckResult{State: Failed, Err: err}

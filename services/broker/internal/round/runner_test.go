@@ -18,6 +18,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/round"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -244,7 +245,7 @@ func TestAnErrorFailsOnlyThePartThatCausedIt(t *testing.T) {
 		bad, good := f.ack("bad"), f.ack("g")
 		err := f.push()
 		require.Error(t, err)
-		require.False(t, dbcall.Rejected(err) || store.Ambiguous(err), "the push is to be repeated")
+		require.False(t, dbcall.Rejected(err) || sqlcall.Ambiguous(err), "the push is to be repeated")
 		require.ErrorIs(t, (<-bad).err, errConstraint)
 		require.Equal(t, []round.AckState{round.Committed}, (<-good).states)
 	})
@@ -257,7 +258,7 @@ func TestAfterALostResponseNoPartIsRepeated(t *testing.T) {
 		f.Drained = func(uuid.UUID, string) bool { return true }
 		f.ack("lost")
 		other := f.ack("g")
-		require.True(t, store.Ambiguous(f.push()))
+		require.True(t, sqlcall.Ambiguous(f.push()))
 		require.Equal(t, []round.AckState{round.Unknown}, (<-other).states)
 		require.Len(t, f.calls, 1)
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -39,11 +40,11 @@ type DB struct {
 }
 
 // Commit writes w in one transaction and one round trip. The pushes go first, because they alone may wait for a lock
-// (invariant lock-order). After an error the results are not valid, and nothing was written unless store.Ambiguous says so.
+// (invariant lock-order). After an error the results are not valid, and nothing was written unless sqlcall.Ambiguous says so.
 func (db DB) Commit(ctx context.Context, w *Work) error {
 	if slices.ContainsFunc(w.Segments, func(s store.PushSegment) bool { return s.Tenant == uuid.Nil }) ||
 		slices.ContainsFunc(w.Claims, func(c *Claim) bool { return c.Tenant == uuid.Nil }) {
-		return store.ErrNoTenant
+		return sqlcall.ErrNoTenant
 	}
 	return db.Pool.Do(ctx, "commit round", func(ctx context.Context, conn *pgx.Conn) error {
 		var batch pgx.Batch

@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/internal/envelope"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
@@ -207,11 +208,11 @@ func TestAPushThatWouldBeRejectedDoesNotAbortItsRound(t *testing.T) {
 		change, queue, partition string
 		alone                    func(error) bool
 	}{
-		"suspended":                {suspend, "q", "p", store.Suspended},
-		"suspended, new partition": {suspend, "q", "new", store.Suspended},
-		"suspended, new queue":     {suspend, "new", "new", store.Suspended},
-		"plaintext":                {encrypt, "q", "p", store.MustEncrypt},
-		"plaintext, new partition": {encrypt, "q", "new", store.MustEncrypt},
+		"suspended":                {suspend, "q", "p", sqlcall.Suspended},
+		"suspended, new partition": {suspend, "q", "new", sqlcall.Suspended},
+		"suspended, new queue":     {suspend, "new", "new", sqlcall.Suspended},
+		"plaintext":                {encrypt, "q", "p", sqlcall.MustEncrypt},
+		"plaintext, new partition": {encrypt, "q", "new", sqlcall.MustEncrypt},
 		"queue being deleted":      {`UPDATE queen.queues SET tenant_id = queen.deleted_tenant_v1(), name = id WHERE tenant_id = $1`, "q", "p", stored},
 		"queue deleted":            {`DELETE FROM queen.queues WHERE tenant_id = $1`, "q", "p", stored},
 	} {

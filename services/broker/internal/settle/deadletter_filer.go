@@ -17,6 +17,7 @@ import (
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -193,7 +194,7 @@ func settle(batch []*pending, outcomes []store.DLQOutcome, err error) (again []*
 		switch {
 		case dbcall.Definite(err), err == nil && outcomes[i].Error == store.AckBusy:
 			again = append(again, p)
-		case store.Ambiguous(err) && (p.Worker != "" || p.Cause != ""):
+		case sqlcall.Ambiguous(err) && (p.Worker != "" || p.Cause != ""):
 			p.lost, again = true, append(again, p)
 		case err != nil:
 			p.done("", fmt.Errorf("file poison message: %w", err))

@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -131,7 +132,7 @@ func (r *redrive) run(ctx context.Context) error {
 			err = r.dropReplayed(ctx)
 		}
 		// Clients repeat a call that a suspension has rejected, which would exceed the limit.
-		if interrupted := store.Suspended(err) && r.out.Replayed > 0; err != nil && !interrupted {
+		if interrupted := sqlcall.Suspended(err) && r.out.Replayed > 0; err != nil && !interrupted {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/envelope"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -82,7 +83,7 @@ func (s *Replayer) onlyGroup(ctx context.Context, asked *bool, tenant uuid.UUID,
 }
 
 // Move appends the dead letter to a partition as a new message and deletes it, in one transaction,
-// and then announces the message. An error means that nothing was changed, unless store.Ambiguous
+// and then announces the message. An error means that nothing was changed, unless sqlcall.Ambiguous
 // reports that the response was lost.
 func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
 	only, err := s.onlyGroup(ctx, m.OnlyGroup, m.Tenant, m.Letter.Queue, m.Queue, m.Letter.Group)
@@ -149,7 +150,7 @@ func (s *Replayer) push(
 				return nil //nolint:nilerr // ends the retries; the caller reports the error
 			}
 		}
-		if stored, err = commit(ctx, packed); store.MustEncrypt(err) {
+		if stored, err = commit(ctx, packed); sqlcall.MustEncrypt(err) {
 			required = s.Settings.OwnKey()
 		}
 		return err

@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -113,7 +114,7 @@ func TestOtherReplayFailuresAreNotRetried(t *testing.T) {
 		s, f, w := setupReplayer(t, failure)
 		_, err := s.Move(t.Context(), move())
 		require.ErrorIs(t, err, failure, name)
-		require.Equal(t, name == "lost", store.Ambiguous(err))
+		require.Equal(t, name == "lost", sqlcall.Ambiguous(err))
 		require.Len(t, f.calls, 1)
 		require.Empty(t, *w)
 	}

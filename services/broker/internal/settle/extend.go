@@ -9,6 +9,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -33,7 +34,7 @@ func (s *Service) Extend(ctx context.Context, tenant uuid.UUID, leaseID string, 
 		r, err := s.renew(ctx, deadline, leaseID, seconds, at)
 		res.Renewed, res.ExpiresAt = r.Renewed, r.ExpiresAt
 		if r.Locked > 0 && (r.Renewed == 0 || time.Since(began) < partialRenewalAfter) {
-			return store.ErrLocked
+			return sqlcall.ErrLocked
 		}
 		return err
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 	"github.com/queenmq/queen/services/broker/internal/round"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -86,7 +87,7 @@ func (s *Service) ForPeer(ctx context.Context, call *peers.Ack) ([]peers.Acked, 
 		return nil, peers.Overloaded
 	}
 	for i, v := range outcomes {
-		failed := v.Err != nil && !store.Suspended(v.Err) // the peer must not take a suspension for an unknown outcome
+		failed := v.Err != nil && !sqlcall.Suspended(v.Err) // the peer must not take a suspension for an unknown outcome
 		*results[i] = peers.Acked{Committed: v.State == round.Committed, Failed: failed, Conflated: v.Conflated, Skipped: v.Skipped}
 		if r := &rows[i]; v.State == round.Committed {
 			s.Registry.Released(r.PartitionID, r.Group, r.Worker)

@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/signal"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -151,7 +152,7 @@ func (g *group) completed() bool {
 }
 
 // locked reports whether the group's last attempt found its cursor locked.
-func (g *group) locked() bool { return errors.Is(g.err, store.ErrLocked) }
+func (g *group) locked() bool { return errors.Is(g.err, sqlcall.ErrLocked) }
 
 func (g *group) sharesCursor(other *group) bool {
 	return g.partition == other.partition && g.group == other.group
@@ -219,7 +220,7 @@ func (s *Service) finish(tenant uuid.UUID, g *group, out *store.AckOutcome, full
 }
 
 func (s *Service) logFailure(ctx context.Context, step string, g *group, err error) {
-	if store.Suspended(err) {
+	if sqlcall.Suspended(err) {
 		return
 	}
 	s.Counters.DatabaseFailed()

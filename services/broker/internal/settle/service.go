@@ -21,6 +21,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/internal/collector"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -164,7 +165,7 @@ func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest
 // unavailable returns an error if the database failed a group and no item succeeded. That is the suspension
 // of the tenant if nothing can have committed, and otherwise ErrUnavailable.
 func unavailable(results []wire.AckResult, groups []*group) error {
-	i := slices.IndexFunc(groups, func(g *group) bool { return g.err != nil && (dbcall.Unavailable(g.err) || store.Suspended(g.err)) })
+	i := slices.IndexFunc(groups, func(g *group) bool { return g.err != nil && (dbcall.Unavailable(g.err) || sqlcall.Suspended(g.err)) })
 	switch {
 	case i < 0 || slices.ContainsFunc(results, func(r wire.AckResult) bool { return r.Success }):
 		return nil
@@ -292,6 +293,6 @@ func (s *Service) repeatLocked(ctx context.Context, r *request, groups []*group)
 		if err := s.byHash(ctx, r, locked); err != nil || !slices.ContainsFunc(locked, (*group).locked) {
 			return err
 		}
-		return store.ErrLocked
+		return sqlcall.ErrLocked
 	})
 }

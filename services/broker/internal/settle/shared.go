@@ -9,6 +9,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -122,7 +123,7 @@ func (s *Service) shareChunk(ctx context.Context, r *request, pending []*group) 
 			case errors.Is(err, store.ErrSlowAck), err == nil && !w.In.out.OK && (g.unsure || g.unleased != nil):
 				alone = append(alone, g) // runGroup has further steps for these rejections
 			case err == nil:
-			case dbcall.Definite(err) && !errors.Is(err, store.ErrLocked):
+			case dbcall.Definite(err) && !errors.Is(err, sqlcall.ErrLocked):
 				pending, aborted = append(pending, g), err
 			default:
 				s.giveUp(ctx, r, g, err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/services/internal/lifecycle"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -101,7 +102,7 @@ func (r *run) begin(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(r.timeout, minAttemptTime))
 	defer cancel()
 	split, err := r.from.BeginSplit(ctx, r.tenants, r.standbyIDs())
-	if store.Ambiguous(err) {
+	if sqlcall.Ambiguous(err) {
 		r.split = store.Split{Phase: store.SplitSuspending}
 	}
 	if err != nil {

@@ -65,7 +65,8 @@ func (a *Routes) transaction(c *httpapi.Exchange) error {
 			carried.AddTo(&op.Push)
 		}
 	}
-	ctx := WithDigest(c.Ctx(), &req, body, a.Gate.DigestKeys)
+	req.Digests = digestsOf(&req, body, a.Gate.DigestKeys)
+	ctx := c.Ctx()
 	if err := c.Call.AdmitTransaction(ctx, &req); err != nil {
 		return rejectTransaction(c, err)
 	}

@@ -50,7 +50,7 @@ func (s *Service) plan(ctx context.Context, tenant uuid.UUID, sub string, req wi
 	t := &request{
 		until:   time.Now().Add(s.deadline),
 		Service: s, id: ids[len(req.Ops)].String(), req: req,
-		tx: store.Transaction{Tenant: tenant}, results: make([]wire.TxResult, len(req.Ops)), kvTimers: r,
+		tx: store.Transaction{Tenant: tenant, Digests: req.Digests}, results: make([]wire.TxResult, len(req.Ops)), kvTimers: r,
 	}
 	t.pushes = produce.NewTxPushes(produce.TxDeps{Packer: s.Packer, Settings: s.Settings, Dedup: s.Dedup, Backlog: s.Backlog}, tenant, t.until)
 	r.join(&t.tx, sub)

@@ -25,6 +25,7 @@ import (
 	"github.com/queenmq/queen/services/internal/dedup"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -265,13 +266,13 @@ func (t *request) failed(ctx context.Context, err error) (wire.TxResponse, error
 		resp = t.lost(lost)
 	case errors.As(err, &rejected):
 		resp = t.rejected(rejected.Reason, rejected.Text)
-	case errors.Is(err, ErrOverloaded), store.Suspended(err):
+	case errors.Is(err, ErrOverloaded), sqlcall.Suspended(err):
 		t.putBack()
 		return resp, err
 	case dbcall.Definite(err):
 		t.putBack()
 		return resp, fmt.Errorf("%w: %w", ErrFailed, err)
-	case fromServer && !store.Ambiguous(err):
+	case fromServer && !sqlcall.Ambiguous(err):
 		resp = t.rejected(wire.ReasonDBError, text)
 	default: // the response was lost or is unreadable
 		return resp, fmt.Errorf("%w: %w", ErrUnknown, err)
@@ -300,7 +301,7 @@ func (t *request) logFailure(ctx context.Context, err error) {
 func (t *request) submit(ctx context.Context) (out store.TransactionResult, err error) {
 	var last error
 	err = dbcall.Retry(ctx, t.until, func(ctx context.Context) error {
-		if store.MustEncrypt(last) {
+		if sqlcall.MustEncrypt(last) {
 			if t.unpackable = t.pack(ctx, true); t.unpackable != nil {
 				return nil //nolint:nilerr // ends the retries; the caller reports the error
 			}
@@ -319,19 +320,16 @@ func (t *request) submit(ctx context.Context) (out store.TransactionResult, err 
 	return out, err
 }
 
-// digestKey is the same type as in package store, which is released and gets no new names.
-type digestKey = struct{ TransactionDigest struct{} }
-
-// WithDigest adds the digest of a transaction's body to ctx, if only that can show a repeat: the acks have no
+// digestsOf returns the digests of a transaction's body, if only those can show a repeat: the acks have no
 // offsets, so a repeat could be taken for later messages with the same ids. A transaction that has nothing
 // but acks is meant to settle those, as a plain ack is.
-func WithDigest(ctx context.Context, req *wire.TxRequest, body []byte, keys *entry.DigestKeys) context.Context {
+func digestsOf(req *wire.TxRequest, body []byte, keys *entry.DigestKeys) []byte {
 	has := func(kind wire.TxKind) bool {
 		return slices.ContainsFunc(req.Ops, func(op wire.TxOp) bool { return op.Kind == kind })
 	}
 	exact := slices.ContainsFunc(req.Ops, func(op wire.TxOp) bool { return op.Ack.HasOffset })
 	if exact || !has(wire.TxAck) || !has(wire.TxPush) && !req.HasRiders() {
-		return ctx
+		return nil
 	}
-	return context.WithValue(ctx, digestKey{}, keys.Digests(body))
+	return keys.Digests(body)
 }

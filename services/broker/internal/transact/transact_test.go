@@ -2,6 +2,7 @@ package transact_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -76,7 +77,7 @@ func (f *fakeStore) Transaction(ctx context.Context, tx store.Transaction) (stor
 		}
 	}
 	return store.TransactionResult{
-		Pushes: make([]store.PushVerdict, len(tx.Pushes)), Acks: acks, Effects: f.effects, KV: store.RawJSON(f.kv), Timers: f.timers,
+		Pushes: make([]store.PushVerdict, len(tx.Pushes)), Acks: acks, Effects: f.effects, KV: json.RawMessage(f.kv), Timers: f.timers,
 	}, nil
 }
 

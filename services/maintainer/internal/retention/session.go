@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -68,7 +69,7 @@ func sessions(s *store.Store) opener {
 
 // isTimeout reports whether the server cancelled a statement because of a lock or statement
 // timeout. Such a statement has no effect.
-func isTimeout(err error) bool { return store.Locked(err) || store.TimedOut(err) }
+func isTimeout(err error) bool { return sqlcall.Locked(err) || store.TimedOut(err) }
 
 // ErrNotLeader reports that the pass was skipped because another replica holds the lock.
 var ErrNotLeader = errors.New("another replica holds the retention lock (737001)")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -330,7 +331,7 @@ func (s *sweep) countError(ctx context.Context, err error) error {
 	if ctx.Err() != nil || s.leader.lost() {
 		return err
 	}
-	if store.Classify(err) != store.Permanent {
+	if sqlcall.Classify(err) != sqlcall.Permanent {
 		if s.errorRun++; s.errorRun >= partitionErrors {
 			return err
 		}

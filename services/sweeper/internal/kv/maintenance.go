@@ -22,6 +22,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
@@ -294,7 +295,7 @@ func (u *Maintenance) failed(ctx context.Context, p *task, err error) error {
 		return err
 	}
 	u.metrics.ran(ctx, p, outcomeFailed)
-	if store.Classify(err) == store.RetryLater {
+	if sqlcall.Classify(err) == sqlcall.RetryLater {
 		p.off.Store(true)
 		u.log.WarnContext(ctx, "a key maintenance task is disabled until the sweeper is restarted: the schema lacks a required object or privilege",
 			slog.String(logging.KeyPhase, p.phase.String()), logging.Err(err))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/services/internal/lifecycle"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
@@ -144,7 +145,7 @@ func (o *outcome) step(ctx context.Context, now time.Time, in *time.Duration, b 
 
 func (m *Mover) promote(ctx context.Context) (int, error) {
 	n, err := m.Store.StagedPromote(ctx, m.limit)
-	if store.Locked(err) { // another sweeper is promoting the same rows
+	if sqlcall.Locked(err) { // another sweeper is promoting the same rows
 		return 0, nil
 	}
 	return n, err

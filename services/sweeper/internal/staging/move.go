@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -180,7 +181,7 @@ func (v *move) divide(ctx context.Context, parts []*part, cause error) (rest []*
 	switch {
 	case unreachable(cause):
 		return nil, cause
-	case store.Locked(cause) && parts[0].queueKey() == parts[len(parts)-1].queueKey():
+	case sqlcall.Locked(cause) && parts[0].queueKey() == parts[len(parts)-1].queueKey():
 		// The queue is being created or deleted, and each further attempt would wait as well.
 		v.postpone(parts...)
 		return nil, nil
@@ -210,7 +211,7 @@ func (v *move) call(ctx context.Context, parts []*part, wait bool) ([]store.Push
 		}
 	}
 	results, err := v.Store.StagedMove(context.WithoutCancel(ctx), segs, refs, wait)
-	if store.Ambiguous(err) { // a needless hint costs consumers one poll at worst
+	if sqlcall.Ambiguous(err) { // a needless hint costs consumers one poll at worst
 		for _, p := range parts {
 			v.announce(p)
 		}
@@ -261,7 +262,7 @@ func (v *move) advance(p *part) {
 
 // unreachable reports whether a call failed for a reason that has nothing to do with its rows.
 func unreachable(err error) bool {
-	return store.Ambiguous(err) || store.NotSent(err) || errors.Is(err, pgdb.ErrPool) ||
+	return sqlcall.Ambiguous(err) || sqlcall.NotSent(err) || errors.Is(err, pgdb.ErrPool) ||
 		errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
@@ -287,7 +288,7 @@ func (v *move) storeAlone(ctx context.Context, p *part) error {
 				}
 				continue
 			}
-			if unreachable(err) || store.Classify(err) != store.Permanent {
+			if unreachable(err) || sqlcall.Classify(err) != sqlcall.Permanent {
 				return v.postponeAfter(ctx, p, err)
 			}
 		}
@@ -312,7 +313,7 @@ func (v *move) postponeAfter(ctx context.Context, p *part, err error) error {
 	switch {
 	case unreachable(err):
 		return err
-	case store.Locked(err):
+	case sqlcall.Locked(err):
 		v.timedOut = true
 	default:
 		v.failed(ctx, err, p.logAttrs()...)

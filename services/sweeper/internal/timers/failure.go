@@ -10,6 +10,7 @@ import (
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
@@ -105,11 +106,11 @@ func (d *drain) release(ctx context.Context, timers []*claimedTimer, f store.Tim
 		keys[i] = store.HeldTimer{TimerKey: h.TimerKey, Token: h.Token}
 	}
 	out, err := d.db.TimersFail(ctx, keys, f)
-	for err != nil && store.Classify(err) == store.Transient && lifecycle.Sleep(ctx, releaseRetryDelay) {
+	for err != nil && sqlcall.Classify(err) == sqlcall.Transient && lifecycle.Sleep(ctx, releaseRetryDelay) {
 		out, err = d.db.TimersFail(ctx, keys, f)
 	}
 	if err != nil {
-		if store.Classify(err) == store.Transient {
+		if sqlcall.Classify(err) == sqlcall.Transient {
 			d.interrupted.Store(true) // an error that lasted for the whole timeout is an outage
 		}
 		d.fail(err)
@@ -134,7 +135,7 @@ func (d *drain) deadLetter(ctx context.Context, timers []*claimedTimer, exhauste
 		archived, _, err := d.db.TimersDeadLetter(ctx, []store.TimerLetter{deadLetter}, d.cfg.MaxAttempts)
 		if err != nil {
 			d.logFailure(ctx, "timer could not be dead-lettered and will be tried again", []*claimedTimer{byKey[e.TimerKey]}, err)
-			if store.Classify(err) == store.Transient {
+			if sqlcall.Classify(err) == sqlcall.Transient {
 				d.fail(err)
 				return
 			}
@@ -204,7 +205,7 @@ func (s *Sweeper) DatabaseChanged() { s.interrupted.Store(true) }
 
 // isOutage reports whether a call failed for a reason that affects all timers alike. After any other
 // failure, such as a locked partition, the other timers must be able to go ahead.
-func isOutage(err error) bool { return store.Ambiguous(err) || errors.Is(err, pgdb.ErrPool) }
+func isOutage(err error) bool { return sqlcall.Ambiguous(err) || errors.Is(err, pgdb.ErrPool) }
 
 // resume ends the leases and backoffs that an outage has left, because their partitions wait for
 // them. It does nothing if there was no outage.

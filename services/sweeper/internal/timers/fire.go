@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/codes"
 
 	"github.com/queenmq/queen/services/internal/collector"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
@@ -56,15 +57,15 @@ func (d *drain) fire(ctx context.Context, v fireBatch) bool {
 		return true
 	}
 	span.SetStatus(codes.Error, err.Error())
-	class := store.Classify(err)
+	class := sqlcall.Classify(err)
 	switch {
-	case store.Ambiguous(err):
+	case sqlcall.Ambiguous(err):
 		d.lost(ctx, v, err)
 		return false
-	case class == store.Transient:
+	case class == sqlcall.Transient:
 		d.transient(ctx, v.timers(), err)
 		return false
-	case class == store.RetryLater:
+	case class == sqlcall.RetryLater:
 		d.misconfigured(ctx, v.timers(), err)
 		return false
 	case d.cfg.IsolateOnPermanent && (len(v) > 1 || len(v[0].timers) > 1):

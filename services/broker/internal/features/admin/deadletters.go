@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/settle"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -178,7 +179,7 @@ func (s *Service) replay(
 		return out, &entry.Error{Kind: entry.KindConflict, Code: "group_deleted", Text: fmt.Sprintf(
 			"nothing was replayed, because the group %q does not read the queue %q; start its consumer, or replay to all groups with onlyGroup: false", out.Letter.Group, out.Queue)}
 	case err != nil:
-		return out, &MoveError{Err: err, Unknown: called && store.Ambiguous(failed.Unwrap())}
+		return out, &MoveError{Err: err, Unknown: called && sqlcall.Ambiguous(failed.Unwrap())}
 	case out.Result == store.ReplayGone: // another call removed it first
 		return out, ErrNoDeadLetter
 	}

@@ -9,26 +9,25 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // QueueDefaults returns the defaults that the caller's new queues get.
-func (s *Service) QueueDefaults(ctx context.Context, call *entry.Call) (store.RawJSON, error) {
+func (s *Service) QueueDefaults(ctx context.Context, call *entry.Call) (json.RawMessage, error) {
 	if err := call.Enter(entry.Read); err != nil {
 		return nil, err
 	}
-	return s.deps.Slots.Read(ctx, "read of queue defaults", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
+	return s.deps.Slots.Read(ctx, "read of queue defaults", entry.ErrProcedure, func(ctx context.Context) (json.RawMessage, error) {
 		return sqlcall.For(s.deps.DB, call.Tenant).JSON(ctx, "read queue defaults", `SELECT queen.queue_defaults_view_v1($1)`, call.Tenant)
 	})
 }
 
 // SetQueueDefaults replaces the caller's own defaults with options from queues.ReadDefaults, or deletes them if that is
 // nil. It returns the defaults that apply afterwards.
-func (s *Service) SetQueueDefaults(ctx context.Context, call *entry.Call, options json.RawMessage) (store.RawJSON, error) {
+func (s *Service) SetQueueDefaults(ctx context.Context, call *entry.Call, options json.RawMessage) (json.RawMessage, error) {
 	if err := call.Enter(entry.Configure); err != nil {
 		return nil, err
 	}
-	return s.deps.Slots.Run(ctx, "write of queue defaults", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
+	return s.deps.Slots.Run(ctx, "write of queue defaults", entry.ErrProcedure, func(ctx context.Context) (json.RawMessage, error) {
 		return sqlcall.For(s.deps.DB, call.Tenant).Confirmed().JSON(ctx, "write queue defaults",
 			`SELECT queen.queue_defaults_put_v1($1, NULLIF($2, '')::JSONB)`, call.Tenant, string(options))
 	})

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"log/slog"
 	"time"
 
@@ -15,29 +16,29 @@ import (
 
 // Groups is the part of the store that changes consumer groups.
 type Groups interface {
-	Subscribe(ctx context.Context, tenant uuid.UUID, group string, at time.Time) (store.RawJSON, error)
+	Subscribe(ctx context.Context, tenant uuid.UUID, group string, at time.Time) (json.RawMessage, error)
 	GroupQueues(ctx context.Context, tenant uuid.UUID, group string) ([]string, error)
 	DeleteGroupLabels(ctx context.Context, tenant uuid.UUID, group string, metadata bool) (store.GroupStep, error)
 	DeleteGroupStep(ctx context.Context, tenant uuid.UUID, queue, group string, metadata bool, step store.GroupStep) (store.GroupStep, error)
 
-	PreviewSeek(ctx context.Context, tenant uuid.UUID, queue string, partition *string, group string, to store.SeekTo) (store.RawJSON, error)
+	PreviewSeek(ctx context.Context, tenant uuid.UUID, queue string, partition *string, group string, to store.SeekTo) (json.RawMessage, error)
 	SeekStep(ctx context.Context, tenant uuid.UUID, queue, group string, to store.SeekTo, step store.GroupStep) (store.GroupStep, error)
-	SeekPartition(ctx context.Context, tenant uuid.UUID, queue, partition, group string, to store.SeekTo) (store.RawJSON, error)
+	SeekPartition(ctx context.Context, tenant uuid.UUID, queue, partition, group string, to store.SeekTo) (json.RawMessage, error)
 
-	Pause(ctx context.Context, at store.Scope, until time.Time) (store.RawJSON, error)
-	ResumePartition(ctx context.Context, at store.Scope) (store.RawJSON, error)
+	Pause(ctx context.Context, at store.Scope, until time.Time) (json.RawMessage, error)
+	ResumePartition(ctx context.Context, at store.Scope) (json.RawMessage, error)
 	ResumeStep(ctx context.Context, at store.Scope, step store.GroupStep) (store.GroupStep, error)
 }
 
 // Subscribe changes the time from which a group reads, in all of its queues.
-func (s *Service) Subscribe(ctx context.Context, call *entry.Call, group string, from time.Time) (store.RawJSON, error) {
+func (s *Service) Subscribe(ctx context.Context, call *entry.Call, group string, from time.Time) (json.RawMessage, error) {
 	if _, err := enterGroup(call, entry.ControlGroup, Scope{Group: group}); err != nil {
 		return nil, err
 	}
 	if err := call.CheckConsumer(ctx, group); err != nil {
 		return nil, err
 	}
-	return s.deps.Slots.Run(ctx, "subscription update", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
+	return s.deps.Slots.Run(ctx, "subscription update", entry.ErrProcedure, func(ctx context.Context) (json.RawMessage, error) {
 		return s.deps.Groups.Subscribe(ctx, call.Tenant, group, from)
 	})
 }
@@ -45,7 +46,7 @@ func (s *Service) Subscribe(ctx context.Context, call *entry.Call, group string,
 const deleteVerb = "consumer group delete"
 
 // DeleteGroup removes the cursors of a group from all queues and, if metadata is set, its subscriptions.
-func (s *Service) DeleteGroup(ctx context.Context, call *entry.Call, group string, metadata bool) (store.RawJSON, error) {
+func (s *Service) DeleteGroup(ctx context.Context, call *entry.Call, group string, metadata bool) (json.RawMessage, error) {
 	at, err := enterGroup(call, entry.Delete, Scope{Group: group})
 	if err != nil {
 		return nil, err
@@ -66,7 +67,7 @@ func (s *Service) DeleteGroup(ctx context.Context, call *entry.Call, group strin
 }
 
 // DeleteGroupOfQueue is like DeleteGroup for one queue.
-func (s *Service) DeleteGroupOfQueue(ctx context.Context, call *entry.Call, queue, group string, metadata bool) (store.RawJSON, error) {
+func (s *Service) DeleteGroupOfQueue(ctx context.Context, call *entry.Call, queue, group string, metadata bool) (json.RawMessage, error) {
 	at, err := enterGroup(call, entry.Delete, Scope{Queue: queue, Group: group})
 	if err != nil {
 		return nil, err
@@ -88,7 +89,7 @@ const rescanTimeout = 10 * time.Second
 
 // Changed is the outcome of a seek, a pause or a resume.
 type Changed struct {
-	Result store.RawJSON
+	Result json.RawMessage
 	// Late is true if this broker's hot list could not be updated, so that pops may notice the change late.
 	Late bool
 }
@@ -110,13 +111,13 @@ func (s *Service) SeekPartition(ctx context.Context, call *entry.Call, scope Sco
 	if err != nil {
 		return Changed{}, err
 	}
-	return s.change(ctx, "seek", at, func(ctx context.Context) (store.RawJSON, error) {
+	return s.change(ctx, "seek", at, func(ctx context.Context) (json.RawMessage, error) {
 		return s.deps.Groups.SeekPartition(ctx, at.Tenant, at.Queue, at.Partition, at.Group, to)
 	})
 }
 
 // PreviewSeek returns what a seek would do, in the whole queue if the scope has no partition.
-func (s *Service) PreviewSeek(ctx context.Context, call *entry.Call, scope Scope, seek wire.Seek) (store.RawJSON, error) {
+func (s *Service) PreviewSeek(ctx context.Context, call *entry.Call, scope Scope, seek wire.Seek) (json.RawMessage, error) {
 	var partition *string
 	if scope.Partition != "" {
 		partition = &scope.Partition
@@ -125,7 +126,7 @@ func (s *Service) PreviewSeek(ctx context.Context, call *entry.Call, scope Scope
 	if err != nil {
 		return nil, err
 	}
-	return s.deps.Slots.Read(ctx, "seek preview", entry.ErrNotFound, func(ctx context.Context) (store.RawJSON, error) {
+	return s.deps.Slots.Read(ctx, "seek preview", entry.ErrNotFound, func(ctx context.Context) (json.RawMessage, error) {
 		return s.deps.Groups.PreviewSeek(ctx, at.Tenant, at.Queue, partition, at.Group, to)
 	})
 }
@@ -159,7 +160,7 @@ func (s *Service) Pause(ctx context.Context, call *entry.Call, scope Scope, unti
 	case !call.Parsed && !until.IsZero() && time.Until(until) <= 0:
 		return Changed{}, entry.Invalid("until: must be in the future")
 	}
-	return s.change(ctx, "pause", at, func(ctx context.Context) (store.RawJSON, error) { return s.deps.Groups.Pause(ctx, at, until) })
+	return s.change(ctx, "pause", at, func(ctx context.Context) (json.RawMessage, error) { return s.deps.Groups.Pause(ctx, at, until) })
 }
 
 // Resume ends the pause and the halts of a group and, with waiting, its retry delays. In one partition, it always ends all three.
@@ -169,7 +170,7 @@ func (s *Service) Resume(ctx context.Context, call *entry.Call, scope Scope, wai
 	case err != nil:
 		return Changed{}, err
 	case at.Partition != "":
-		return s.change(ctx, "resume", at, func(ctx context.Context) (store.RawJSON, error) { return s.deps.Groups.ResumePartition(ctx, at) })
+		return s.change(ctx, "resume", at, func(ctx context.Context) (json.RawMessage, error) { return s.deps.Groups.ResumePartition(ctx, at) })
 	}
 	var ended int64
 	if waiting {
@@ -221,7 +222,7 @@ func (s *Service) changeInSteps(
 
 // announce updates the hot lists, unless the result of a change reports an error. It waits for this
 // broker's list, so that the caller's next pop sees the change.
-func (s *Service) announce(ctx context.Context, at store.Scope, result store.RawJSON) (Changed, error) {
+func (s *Service) announce(ctx context.Context, at store.Scope, result json.RawMessage) (Changed, error) {
 	if _, err := entry.Checked(result, entry.ErrNotFound); err != nil {
 		return Changed{}, err
 	}

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 
@@ -14,8 +15,8 @@ import (
 
 // DeadLetterLists is the part of the store that lists dead letters.
 type DeadLetterLists interface {
-	DLQMessages(ctx context.Context, filter store.DLQFilter) (store.RawJSON, error)
-	DLQSummary(ctx context.Context, filter store.DLQFilter, examine int) (store.RawJSON, error)
+	DLQMessages(ctx context.Context, filter store.DLQFilter) (json.RawMessage, error)
+	DLQSummary(ctx context.Context, filter store.DLQFilter, examine int) (json.RawMessage, error)
 }
 
 const (
@@ -48,7 +49,7 @@ func (a *Routes) listDeadLetters(c *httpapi.Exchange, p *wire.Fields) error {
 		return err
 	}
 	f.Tenant = c.Call.Tenant
-	return c.Procedure("dlq lookup", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Procedure("dlq lookup", func(ctx context.Context) (json.RawMessage, error) {
 		return a.DeadLetters.DLQMessages(ctx, f)
 	})
 }
@@ -61,7 +62,7 @@ func (a *Routes) summariseDeadLetters(c *httpapi.Exchange, p *wire.Fields) error
 		return err
 	}
 	f.Tenant = c.Call.Tenant
-	return c.Procedure("dlq summary", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Procedure("dlq summary", func(ctx context.Context) (json.RawMessage, error) {
 		return a.DeadLetters.DLQSummary(ctx, f, causeRows)
 	})
 }

@@ -36,8 +36,8 @@ func (a *Routes) addGroupRoutes() {
 
 // listGroups handles GET /api/v1/consumer-groups.
 func (a *Routes) listGroups(c *httpapi.Exchange) error {
-	return c.Procedure("consumer group list", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Store.Groups(ctx, c.Call.Tenant)
+	return c.Procedure("consumer group list", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Store.Groups(ctx, c.Call.Scope())
 	})
 }
 
@@ -48,8 +48,8 @@ func (a *Routes) laggingPartitions(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("lag lookup", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Store.LaggingLanes(ctx, c.Call.Tenant, seconds, limit)
+	return c.Procedure("lag lookup", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Store.LaggingLanes(ctx, c.Call.Scope(), seconds, limit)
 	})
 }
 
@@ -69,8 +69,8 @@ func (a *Routes) groupDetails(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("consumer group lookup", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Store.GroupDetails(ctx, c.Call.Tenant, page)
+	return c.Procedure("consumer group lookup", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Store.GroupDetails(ctx, c.Call.Scope(), page)
 	})
 }
 
@@ -134,7 +134,7 @@ func (a *Routes) groupPage(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("consumer group list", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Procedure("consumer group list", func(ctx context.Context) (json.RawMessage, error) {
 		page, err := a.GroupList.Page(ctx, c.Call.Tenant, q)
 		if err != nil {
 			return nil, err
@@ -154,7 +154,7 @@ func (a *Routes) cursorPage(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Lookup("cursor list", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Lookup("cursor list", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Store.CursorPage(ctx, c.Call.Tenant, queue, group, state, page)
 	})
 }
@@ -272,7 +272,7 @@ func readResume(body []byte) (waiting bool, err error) {
 	return f.Bool("waiting", false), f.Err()
 }
 
-func changedBody(changed Changed) store.RawJSON {
+func changedBody(changed Changed) json.RawMessage {
 	if !changed.Late {
 		return changed.Result
 	}
@@ -283,7 +283,7 @@ func changedBody(changed Changed) store.RawJSON {
 }
 
 // pauseBody is like changedBody for a pause or a resume, whose result may already have its one warning.
-func pauseBody(c *httpapi.Exchange, changed Changed) store.RawJSON {
+func pauseBody(c *httpapi.Exchange, changed Changed) json.RawMessage {
 	var result struct {
 		Warning string `json:"warning"`
 	}
@@ -325,5 +325,5 @@ func (a *Routes) stuck(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("list of stuck partitions", func(ctx context.Context) (store.RawJSON, error) { return a.Heads.Stuck(ctx, f) })
+	return c.Procedure("list of stuck partitions", func(ctx context.Context) (json.RawMessage, error) { return a.Heads.Stuck(ctx, f) })
 }

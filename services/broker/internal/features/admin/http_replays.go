@@ -9,6 +9,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/settle"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -79,7 +80,7 @@ type replayFailure struct {
 
 // notMoved writes the response for a replay that failed. It returns an error of the client, or a suspension, unchanged.
 func notMoved(c *httpapi.Exchange, err error) error {
-	if store.Suspended(err) {
+	if sqlcall.Suspended(err) {
 		return err
 	}
 	resp := replayFailure{Removed: new(bool)}

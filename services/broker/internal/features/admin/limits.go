@@ -52,12 +52,12 @@ func readLimit(f *wire.Fields, rate, burst string) (l limit) {
 }
 
 // Limits returns the rate limits of a group.
-func (s *Service) Limits(ctx context.Context, call *entry.Call, scope Scope) (store.RawJSON, error) {
+func (s *Service) Limits(ctx context.Context, call *entry.Call, scope Scope) (json.RawMessage, error) {
 	at, err := enterGroup(call, entry.Read, scope)
 	if err != nil {
 		return nil, err
 	}
-	return s.deps.Slots.Read(ctx, "read of limits", entry.ErrNotFound, func(ctx context.Context) (store.RawJSON, error) {
+	return s.deps.Slots.Read(ctx, "read of limits", entry.ErrNotFound, func(ctx context.Context) (json.RawMessage, error) {
 		return sqlcall.For(s.deps.DB, at.Tenant).JSON(ctx, "read limits", `SELECT queen.log_limits_v1($1, $2, $3)`, at.Tenant, at.Queue, at.Group)
 	})
 }
@@ -71,7 +71,7 @@ func (s *Service) SetLimits(ctx context.Context, call *entry.Call, scope Scope, 
 	case at.Group == store.SQSGroup:
 		return Changed{}, entry.Invalid("consumerGroup: " + store.SQSGroup + " cannot have limits, which apply to pops and webhooks but not to the SQS API")
 	}
-	doc, err := entry.InSlot(ctx, s.deps.Slots, "change of limits", func(ctx context.Context) (store.RawJSON, error) {
+	doc, err := entry.InSlot(ctx, s.deps.Slots, "change of limits", func(ctx context.Context) (json.RawMessage, error) {
 		return sqlcall.For(s.deps.DB, at.Tenant).Confirmed().JSON(ctx, "set limits",
 			`SELECT queen.log_set_limits_v1($1, $2, $3, NULLIF($4::float8, 0), NULLIF($5, 0), NULLIF($6::float8, 0), NULLIF($7, 0))`,
 			at.Tenant, at.Queue, at.Group, l.group.rate, l.group.burst, l.partition.rate, l.partition.burst)

@@ -14,15 +14,15 @@ import (
 
 // Queues is the part of the store that changes queues.
 type Queues interface {
-	Configure(ctx context.Context, tenant uuid.UUID, queue string, options json.RawMessage, merge bool) (store.RawJSON, error)
-	DeleteQueue(ctx context.Context, tenant uuid.UUID, queue string) (store.RawJSON, error)
-	EndEncryption(ctx context.Context, tenant uuid.UUID, queue string) (store.RawJSON, error)
+	Configure(ctx context.Context, tenant uuid.UUID, queue string, options json.RawMessage, merge bool) (json.RawMessage, error)
+	DeleteQueue(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
+	EndEncryption(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
 	PurgeStep(ctx context.Context, p store.Purge, kind store.PurgeKind, last store.PurgeStep) (store.PurgeStep, error)
 }
 
 // Configure creates a queue or changes its options. It returns the stored options, and warnings about
 // those that have no effect.
-func (s *Service) Configure(ctx context.Context, call *entry.Call, req wire.ConfigureRequest) (store.RawJSON, []wire.OptionWarning, error) {
+func (s *Service) Configure(ctx context.Context, call *entry.Call, req wire.ConfigureRequest) (json.RawMessage, []wire.OptionWarning, error) {
 	_, err := enter(call, entry.Configure, Scope{Queue: req.Queue})
 	if err == nil && !call.Parsed {
 		req.Options, err = readOptions(req.Options)
@@ -52,7 +52,7 @@ func readOptions(options json.RawMessage) (json.RawMessage, error) {
 }
 
 // EndEncryption lets a queue store its new payloads in the clear.
-func (s *Service) EndEncryption(ctx context.Context, call *entry.Call, queue string) (store.RawJSON, error) {
+func (s *Service) EndEncryption(ctx context.Context, call *entry.Call, queue string) (json.RawMessage, error) {
 	if _, err := enter(call, entry.EndEncryption, Scope{Queue: queue}); err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (s *Service) EndEncryption(ctx context.Context, call *entry.Call, queue str
 }
 
 // DeleteQueue deletes a queue with its messages, cursors, timers and schedules. The result names the groups that still poll it.
-func (s *Service) DeleteQueue(ctx context.Context, call *entry.Call, queue string) (store.RawJSON, error) {
+func (s *Service) DeleteQueue(ctx context.Context, call *entry.Call, queue string) (json.RawMessage, error) {
 	if _, err := enter(call, entry.Delete, Scope{Queue: queue}); err != nil {
 		return nil, err
 	}

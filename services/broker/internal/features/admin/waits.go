@@ -40,7 +40,7 @@ func (s *Service) endWaits(ctx context.Context, at store.Scope) (ended int64, er
 }
 
 // withWaitsEnded adds the ended retry delays to the result of a resume.
-func withWaitsEnded(result store.RawJSON, ended int64) (store.RawJSON, error) {
+func withWaitsEnded(result json.RawMessage, ended int64) (json.RawMessage, error) {
 	var members map[string]any
 	if err := json.Unmarshal(result, &members); err != nil {
 		return nil, fmt.Errorf("read the result of a resume: %w", err)

@@ -32,7 +32,7 @@ type fakeStore struct {
 	segments []store.Segment
 	place    store.Place
 	missing  bool // the partition does not exist
-	state    store.RawJSON
+	state    json.RawMessage
 	err      error
 
 	asked  [][]store.SegmentKey
@@ -40,19 +40,19 @@ type fakeStore struct {
 	search []int64
 }
 
-func (*fakeStore) MessagesSkipped(context.Context, []uuid.UUID, []int64, int) (map[int]store.RawJSON, error) {
-	return map[int]store.RawJSON{}, nil
+func (*fakeStore) MessagesSkipped(context.Context, []uuid.UUID, []int64, int) (map[int]json.RawMessage, error) {
+	return map[int]json.RawMessage{}, nil
 }
 
-func (f *fakeStore) ListMessages(context.Context, store.MessageFilter) (store.RawJSON, error) {
-	return store.RawJSON(f.listing), f.err
+func (f *fakeStore) ListMessages(context.Context, store.MessageFilter) (json.RawMessage, error) {
+	return json.RawMessage(f.listing), f.err
 }
 
 func (f *fakeStore) FindMessage(context.Context, uuid.UUID, uuid.UUID, [16]byte) (store.Place, bool, error) {
 	return f.place, !f.missing, f.err
 }
 
-func (f *fakeStore) MessageState(context.Context, uuid.UUID, uuid.UUID, int64) (store.RawJSON, error) {
+func (f *fakeStore) MessageState(context.Context, uuid.UUID, uuid.UUID, int64) (json.RawMessage, error) {
 	return f.state, f.err
 }
 
@@ -100,7 +100,7 @@ func setup(t *testing.T, cfg browse.Config) *bench {
 	require.NoError(t, err)
 	packer, err := segment.NewPacker(segment.DefaultLevel)
 	require.NoError(t, err)
-	f := &fakeStore{state: store.RawJSON(`{"status":"pending"}`)}
+	f := &fakeStore{state: json.RawMessage(`{"status":"pending"}`)}
 	cfg.PreviewBytes = brokertest.Defaults(config.Browse{PreviewBytes: cfg.PreviewBytes}).PreviewBytes
 	return &bench{f, browse.New(cfg, browse.Deps{Store: f, Reader: reader, Logger: slog.New(slog.DiscardHandler)}), t, packer}
 }

@@ -2,6 +2,7 @@ package browse
 
 import (
 	"context"
+	"encoding/json"
 	"math"
 	"strconv"
 	"strings"
@@ -21,7 +22,7 @@ import (
 // Build adds the routes.
 func Build(c *core.Core, api *httpapi.API) {
 	s := New(Config{PreviewBytes: c.Config.Browse.PreviewBytes}, Deps{Store: c.Store, Reader: c.Reader, Keys: c.Keys, Logger: c.Logger})
-	(&Routes{API: api, Browser: s, Traces: c.Store, Store: c.Store, Settings: c.Settings, Partitions: c.Partitions}).Register()
+	(&Routes{API: api, Browser: s, Traces: c.Store, Store: c.Store, Settings: c.Settings, Partitions: c.Partitions, Tenancy: c.Config.Security.Tenancy()}).Register()
 }
 
 // Routes serves the routes that show messages, find partitions, and record and show traces.
@@ -30,6 +31,7 @@ type Routes struct {
 	Browser Browser
 	Traces  Traces
 	Store   *store.Store
+	Tenancy bool
 	// Settings and Partitions tell which traces to encrypt. They may be nil.
 	Settings   *queues.Settings
 	Partitions *queues.Partitions
@@ -80,7 +82,7 @@ func (a *Routes) listMessages(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("message list", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Procedure("message list", func(ctx context.Context) (json.RawMessage, error) {
 		if !criteria.Empty() {
 			return a.Browser.Search(ctx, f, criteria)
 		}
@@ -96,7 +98,7 @@ func (a *Routes) listPartitionMessages(c *httpapi.Exchange, p *wire.Fields) erro
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Lookup("message list", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Lookup("message list", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Browser.PartitionPage(ctx, r, criteria)
 	})
 }
@@ -111,7 +113,7 @@ func (a *Routes) getPartitionMessage(c *httpapi.Exchange, p *wire.Fields) error 
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Lookup("message lookup", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Lookup("message lookup", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Browser.MessageAt(ctx, r)
 	})
 }
@@ -131,7 +133,7 @@ func partitionRange(c *httpapi.Exchange, p *wire.Fields) store.PartitionRange {
 
 func messageFilter(c *httpapi.Exchange, p *wire.Fields) store.MessageFilter {
 	f := store.MessageFilter{
-		Tenant:    c.Call.Tenant,
+		Scope:     c.Call.Scope(),
 		Queue:     p.Name("queue", wire.KindQueue),
 		Partition: p.Name("partition", wire.KindPartition),
 		Namespace: p.Name("namespace", wire.KindNamespace),
@@ -156,7 +158,7 @@ func (a *Routes) getMessage(c *httpapi.Exchange) error {
 	if !at.Exists {
 		return ErrNotFound
 	}
-	return c.Lookup("message lookup", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Lookup("message lookup", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Browser.Message(ctx, c.Call.Tenant, at.Partition, at.TransactionID)
 	})
 }
@@ -173,8 +175,8 @@ func (a *Routes) partitionPage(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("partition search", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Store.PartitionPage(ctx, c.Call.Tenant, queue, prefix, page)
+	return c.Procedure("partition search", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Store.PartitionPage(ctx, c.Call.Scope(), queue, prefix, page)
 	})
 }
 
@@ -194,14 +196,14 @@ func (a *Routes) searchMessages(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("message search", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Procedure("message search", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Browser.SearchAll(ctx, f, criteria, from)
 	})
 }
 
 // searchPartitions handles GET /api/v1/resources/partitions with contains.
 func (a *Routes) searchPartitions(c *httpapi.Exchange, p *wire.Fields, text string) error {
-	f := store.MessageFilter{Tenant: c.Call.Tenant, Queue: p.Name("queue", wire.KindQueue), Limit: p.Limit("limit", httpapi.PageDefault, 1, httpapi.PageLimitMax)}
+	f := store.MessageFilter{Scope: c.Call.Scope(), Queue: p.Name("queue", wire.KindQueue), Limit: p.Limit("limit", httpapi.PageDefault, 1, httpapi.PageLimitMax)}
 	from := searchPosition(p)
 	if p.Given("name") {
 		p.Reject("contains", "and name exclude each other")
@@ -209,7 +211,7 @@ func (a *Routes) searchPartitions(c *httpapi.Exchange, p *wire.Fields, text stri
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("partition search", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Procedure("partition search", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Browser.SearchPartitions(ctx, f, text, from)
 	})
 }

@@ -2,6 +2,7 @@ package browse
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 
 	"github.com/google/uuid"
@@ -10,16 +11,17 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Traces is the part of the store that the trace routes use.
 type Traces interface {
-	RecordTrace(ctx context.Context, t store.Trace) (store.RawJSON, error)
-	MessageTraces(ctx context.Context, tenant, partition uuid.UUID, txn string, p store.PageArgs) (store.RawJSON, error)
-	TracesByName(ctx context.Context, tenant uuid.UUID, name string, p store.PageArgs) (store.RawJSON, error)
-	TraceNames(ctx context.Context, tenant uuid.UUID, p store.PageArgs) (store.RawJSON, error)
+	RecordTrace(ctx context.Context, t store.Trace) (json.RawMessage, error)
+	MessageTraces(ctx context.Context, tenant, partition uuid.UUID, txn string, p store.PageArgs) (json.RawMessage, error)
+	TracesByName(ctx context.Context, scope sqlcall.Scope, name string, p store.PageArgs) (json.RawMessage, error)
+	TraceNames(ctx context.Context, scope sqlcall.Scope, p store.PageArgs) (json.RawMessage, error)
 }
 
 const (
@@ -54,10 +56,10 @@ func (a *Routes) recordTrace(c *httpapi.Exchange) error {
 	if err := c.Call.CheckIDs(c.Ctx(), partition); err != nil {
 		return err
 	}
-	doc, err := a.Gate.Slots.Run(c.Ctx(), "trace", entry.ErrNotFound, func(ctx context.Context) (store.RawJSON, error) {
+	doc, err := a.Gate.Slots.Run(c.Ctx(), "trace", entry.ErrNotFound, func(ctx context.Context) (json.RawMessage, error) {
 		return a.Traces.RecordTrace(ctx, store.Trace{
 			Tenant: c.Call.Tenant, PartitionID: t.PartitionID, TransactionID: t.TransactionID, ConsumerGroup: t.ConsumerGroup,
-			EventType: t.EventType, Data: t.Data, WorkerID: traceWorker, Names: t.Names,
+			EventType: t.EventType, Data: t.Data, WorkerID: traceWorker, Names: t.Names, Tenancy: a.Tenancy,
 			Secret: a.Settings.PartitionEncrypts(ctx, a.Partitions, partition),
 		})
 	})
@@ -80,7 +82,7 @@ func (a *Routes) messageTraces(c *httpapi.Exchange, p *wire.Fields) error {
 	if !at.Exists {
 		return c.Respond(http.StatusOK, []byte(`{"traces":[]}`))
 	}
-	return c.Procedure("trace lookup", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Procedure("trace lookup", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Traces.MessageTraces(ctx, c.Call.Tenant, at.Partition, at.TransactionID, page)
 	})
 }
@@ -98,8 +100,8 @@ func (a *Routes) tracesByName(c *httpapi.Exchange, p *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	return c.Procedure("trace lookup", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Traces.TracesByName(ctx, c.Call.Tenant, traceName, page)
+	return c.Procedure("trace lookup", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Traces.TracesByName(ctx, c.Call.Scope(), traceName, page)
 	})
 }
 
@@ -109,8 +111,8 @@ func (a *Routes) traceNames(c *httpapi.Exchange, p *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	return c.Procedure("trace lookup", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Traces.TraceNames(ctx, c.Call.Tenant, page)
+	return c.Procedure("trace lookup", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Traces.TraceNames(ctx, c.Call.Scope(), page)
 	})
 }
 

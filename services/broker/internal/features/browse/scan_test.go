@@ -15,13 +15,13 @@ import (
 	"github.com/queenmq/queen/services/internal/store"
 )
 
-func (f *fakeStore) ListPartitionMessages(_ context.Context, r store.PartitionRange) (store.RawJSON, error) {
+func (f *fakeStore) ListPartitionMessages(_ context.Context, r store.PartitionRange) (json.RawMessage, error) {
 	var rows []string
 	for off := min(r.Start, f.segments[len(f.segments)-1].End); off >= 0 && len(rows) < r.Limit; off-- {
 		seg, _, _ := f.SegmentAt(context.Background(), partition, off)
 		rows = append(rows, fmt.Sprintf(`{"partitionId":%q,"segment":{"seq":%d,"frameIdx":%d}}`, partition, seg.Base, off-seg.Base))
 	}
-	return store.RawJSON(`{"firstOffset":0,"messages":[` + strings.Join(rows, ",") + `]}`), nil
+	return json.RawMessage(`{"firstOffset":0,"messages":[` + strings.Join(rows, ",") + `]}`), nil
 }
 
 // searchAll continues a search to its end. It returns the matches, and the counts of each call.

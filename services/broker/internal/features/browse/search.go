@@ -82,8 +82,8 @@ type fullSearch struct {
 	from, at Position // at has no queue once nothing is left
 
 	page struct {
-		Messages    []message     `json:"messages"`
-		DeadLetters store.RawJSON `json:"deadLetters"`
+		Messages    []message       `json:"messages"`
+		DeadLetters json.RawMessage `json:"deadLetters"`
 		progress
 	}
 }
@@ -97,7 +97,7 @@ func (s *Service) SearchAll(ctx context.Context, f store.MessageFilter, c Criter
 	}
 	fs := &fullSearch{Service: s, scope: f, filter: newFilter(c), deadline: time.Now().Add(s.cfg.SearchTime), from: from, at: from}
 	out := &fs.page
-	out.DeadLetters = store.RawJSON("[]")
+	out.DeadLetters = json.RawMessage("[]")
 	if c.TransactionID != "" && from == (Position{}) {
 		if out.DeadLetters, err = s.Store.SearchDeadLetters(ctx, f, fs.filter.ids, searchDeadLetters); err != nil {
 			return nil, err
@@ -230,7 +230,7 @@ func (s *Service) SearchPartitions(ctx context.Context, f store.MessageFilter, t
 		return nil, err
 	}
 	var out struct {
-		Partitions store.RawJSON `json:"partitions"`
+		Partitions json.RawMessage `json:"partitions"`
 		progress
 	}
 	if out.Partitions, err = s.Store.DescribePartitions(ctx, ids); err != nil {

@@ -26,17 +26,17 @@ var (
 
 // Store is the part of the store that a Service uses.
 type Store interface {
-	ListMessages(ctx context.Context, f store.MessageFilter) (store.RawJSON, error)
+	ListMessages(ctx context.Context, f store.MessageFilter) (json.RawMessage, error)
 	HasUnlistedMessages(ctx context.Context, f store.MessageFilter) (bool, error)
-	ListPartitionMessages(ctx context.Context, r store.PartitionRange) (store.RawJSON, error)
+	ListPartitionMessages(ctx context.Context, r store.PartitionRange) (json.RawMessage, error)
 	FindMessage(ctx context.Context, tenant, partition uuid.UUID, hash [16]byte) (store.Place, bool, error)
-	MessageState(ctx context.Context, tenant, partition uuid.UUID, offset int64) (store.RawJSON, error)
-	MessagesSkipped(ctx context.Context, partitions []uuid.UUID, offsets []int64, maxGroups int) (map[int]store.RawJSON, error)
+	MessageState(ctx context.Context, tenant, partition uuid.UUID, offset int64) (json.RawMessage, error)
+	MessagesSkipped(ctx context.Context, partitions []uuid.UUID, offsets []int64, maxGroups int) (map[int]json.RawMessage, error)
 	SearchSegments(ctx context.Context, f store.MessageFilter, hashes [][]byte, from store.SearchPosition, maxRows int, maxBytes int64) ([]store.SearchSegment, error)
 	SearchPartitions(ctx context.Context, f store.MessageFilter, from store.SearchPosition, limit int) ([]store.SearchPartition, error)
-	SearchDeadLetters(ctx context.Context, f store.MessageFilter, transactionIDs []string, limit int) (store.RawJSON, error)
+	SearchDeadLetters(ctx context.Context, f store.MessageFilter, transactionIDs []string, limit int) (json.RawMessage, error)
 	SearchSize(ctx context.Context, f store.MessageFilter) (partitions, messages int64, err error)
-	DescribePartitions(ctx context.Context, partitions []uuid.UUID) (store.RawJSON, error)
+	DescribePartitions(ctx context.Context, partitions []uuid.UUID) (json.RawMessage, error)
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
 	SegmentsAt(ctx context.Context, keys []store.SegmentKey, maxBytes int64) (map[store.SegmentKey]store.Segment, error)
 	SegmentsBelow(ctx context.Context, partition uuid.UUID, below int64, maxRows int, maxBytes int64) ([]store.Segment, error)

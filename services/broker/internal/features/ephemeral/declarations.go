@@ -88,7 +88,7 @@ func removedLimits(c config.Ephemeral, previous json.RawMessage, sent wire.Ephem
 }
 
 // Configure stores a declaration, applies it on all brokers and returns it.
-func (s *Service) Configure(ctx context.Context, by Caller, queue string, options wire.EphemeralOptions) (store.RawJSON, wire.Warnings, error) {
+func (s *Service) Configure(ctx context.Context, by Caller, queue string, options wire.EphemeralOptions) (json.RawMessage, wire.Warnings, error) {
 	c := &call{Caller: by, Verb: verbDeclared, Queue: queue}
 	if err := s.gate.admit(by.Tenant); err != nil {
 		return nil, nil, err
@@ -102,7 +102,7 @@ func (s *Service) Configure(ctx context.Context, by Caller, queue string, option
 	}
 	storing, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	var stored store.RawJSON
+	var stored json.RawMessage
 	previous, err := s.Store.EphemeralOptions(storing, by.Tenant, queue)
 	if err == nil {
 		stored, err = s.Store.DeclareEphemeral(storing, by.Tenant, queue, text)

@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -83,7 +83,7 @@ func (s *Service) Pop(ctx context.Context, by Caller, req wire.EphemeralPop) (*P
 		defer context.AfterFunc(s.serving, cancel)()
 	}
 	r, err := s.popWithinBudget(wait, c, s.onOwner)
-	if (err != nil || r.Empty) && store.Suspended(context.Cause(wait)) {
+	if (err != nil || r.Empty) && sqlcall.Suspended(context.Cause(wait)) {
 		r.popped.Release()
 		return nil, context.Cause(wait)
 	}

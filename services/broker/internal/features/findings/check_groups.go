@@ -3,6 +3,7 @@ package findings
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -186,8 +187,8 @@ func (c *checker) unread(ctx context.Context, groups []*group) error {
 		Name                   string
 		Partitions, LagSeconds int64
 	}
-	queues, err := readQueues[queue](ctx, c, "unread messages", func(ctx context.Context) (store.RawJSON, error) {
-		return c.Store.QueuePage(ctx, c.tenant, store.QueueFilter{}, store.SortedPage{Sort: "lag", Limit: maxQueues})
+	queues, err := readQueues[queue](ctx, c, "unread messages", func(ctx context.Context) (json.RawMessage, error) {
+		return c.Store.QueuePage(ctx, c.scope(), store.QueueFilter{}, store.SortedPage{Sort: "lag", Limit: maxQueues})
 	})
 	groupLag, partitionsRead := map[string]int64{}, map[string]int64{}
 	for _, g := range groups {

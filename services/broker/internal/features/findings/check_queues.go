@@ -3,6 +3,7 @@ package findings
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -62,14 +63,14 @@ func (c *checker) deadLetters(ctx context.Context) error {
 		Queue string
 		Count int64
 	}
-	queues, err := readQueues[queue](ctx, c, "dead letters", func(ctx context.Context) (store.RawJSON, error) {
-		return c.Store.DLQSummary(ctx, store.DLQFilter{Tenant: c.tenant, Limit: maxQueues}, 0)
+	queues, err := readQueues[queue](ctx, c, "dead letters", func(ctx context.Context) (json.RawMessage, error) {
+		return c.Store.DLQSummary(ctx, store.DLQFilter{Scope: c.scope(), Limit: maxQueues}, 0)
 	})
 	if err != nil || len(queues) == 0 {
 		return err
 	}
-	unsent, err := readQueues[queue](ctx, c, "dead letters of staged messages", func(ctx context.Context) (store.RawJSON, error) {
-		return c.Store.DLQSummary(ctx, store.DLQFilter{Tenant: c.tenant, ConsumerGroup: settle.SendGroup, Limit: maxQueues}, 0)
+	unsent, err := readQueues[queue](ctx, c, "dead letters of staged messages", func(ctx context.Context) (json.RawMessage, error) {
+		return c.Store.DLQSummary(ctx, store.DLQFilter{Scope: c.scope(), ConsumerGroup: settle.SendGroup, Limit: maxQueues}, 0)
 	})
 	for _, q := range queues {
 		f := Finding{
@@ -106,8 +107,8 @@ type keptMessages struct {
 }
 
 func (c *checker) retention(ctx context.Context) error {
-	queues, err := readQueues[queueRetention](ctx, c, "retention", func(ctx context.Context) (store.RawJSON, error) {
-		return c.Store.RetentionPage(ctx, c.tenant, "", "", store.SortedPage{Limit: maxQueues}, retentionPartitions)
+	queues, err := readQueues[queueRetention](ctx, c, "retention", func(ctx context.Context) (json.RawMessage, error) {
+		return c.Store.RetentionPage(ctx, c.scope(), "", "", store.SortedPage{Limit: maxQueues}, retentionPartitions)
 	})
 	for _, q := range queues {
 		switch {

@@ -3,12 +3,11 @@ package findings
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
-	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 const (
@@ -28,7 +27,7 @@ func (o overview) now() time.Time { return o.Timestamp.Add(time.Since(o.received
 
 func (c *checker) readOverview(ctx context.Context) (overview, error) {
 	return read(ctx, c, "the overview", func(ctx context.Context) (overview, error) {
-		o, err := decode[overview](c.Store.Overview(ctx, c.tenant))
+		o, err := decode[overview](c.Store.Overview(ctx, c.scope(), c.Config.Security.Tenancy()))
 		o.received = time.Now()
 		return o, err
 	})
@@ -53,8 +52,8 @@ func (c *checker) staging(ctx context.Context) error {
 		Queue              string
 		Ready, OldestAgeMs int64
 	}
-	queues, err := readQueues[queue](ctx, c, "staged messages", func(ctx context.Context) (store.RawJSON, error) {
-		return c.Store.StagingBacklog(ctx, c.tenant)
+	queues, err := readQueues[queue](ctx, c, "staged messages", func(ctx context.Context) (json.RawMessage, error) {
+		return c.Store.StagingBacklog(ctx, c.scope())
 	})
 	for _, q := range queues {
 		if age := time.Duration(q.OldestAgeMs) * time.Millisecond; age > c.MaxOverdue {
@@ -91,14 +90,14 @@ type firingList struct {
 }
 
 // firing checks the timers or the schedules of all queues.
-func (c *checker) firing(ctx context.Context, noun string, list func(context.Context, uuid.UUID, string, int) (store.RawJSON, error)) error {
+func (c *checker) firing(ctx context.Context, noun string, list func(context.Context, sqlcall.Scope, string, int) (json.RawMessage, error)) error {
 	o, err := c.readOverview(ctx)
 	if err != nil {
 		return err
 	}
 	page, err := read(ctx, c, noun+"s", func(ctx context.Context) (firingList, error) {
 		now := o.now()
-		page, err := decode[firingList](list(ctx, c.tenant, "", maxQueues))
+		page, err := decode[firingList](list(ctx, c.scope(), "", maxQueues))
 		page.readAt = now
 		return page, err
 	})

@@ -13,7 +13,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // maxQueues limits the queues in a list that a check reads.
@@ -45,7 +44,7 @@ func read[T any](ctx context.Context, c *checker, name string, load func(context
 		return value, errNoDatabase
 	}
 	r := c.cache.Get(ctx, cacheKey{c.tenant, name}, c.usable, func() (any, error) {
-		_, err := c.Gate.Slots.Read(ctx, "read of "+name, entry.ErrProcedure, func(ctx context.Context) (_ store.RawJSON, err error) {
+		_, err := c.Gate.Slots.Read(ctx, "read of "+name, entry.ErrProcedure, func(ctx context.Context) (_ json.RawMessage, err error) {
 			value, err = load(ctx)
 			return nil, err
 		})
@@ -71,7 +70,7 @@ func (c *checker) usable(r dbcall.Cached[any]) bool {
 }
 
 // decode parses the result of a procedure.
-func decode[T any](doc store.RawJSON, err error) (T, error) {
+func decode[T any](doc json.RawMessage, err error) (T, error) {
 	var value T
 	if err == nil {
 		err = json.Unmarshal(doc, &value)
@@ -117,3 +116,6 @@ func (s *Service) readRolesWithoutStandby(ctx context.Context) (roles []string, 
 	err = sqlcall.ForAll(s.DB.DB).Row(ctx, "list the roles that wait for no standby", `SELECT ARRAY(SELECT queen.roles_without_standby_v1() ORDER BY 1)`, nil, &roles)
 	return roles, err
 }
+
+// scope covers all queues of the tenant, because its callers share the reads.
+func (c *checker) scope() sqlcall.Scope { return sqlcall.Scope{Tenant: c.tenant} }

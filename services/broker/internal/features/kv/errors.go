@@ -9,6 +9,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -69,10 +70,10 @@ func failure(err error) *wire.Refusal {
 	case !fromServer:
 		return unavailable("connection", "the connection to the database was lost")
 	}
-	switch store.Classify(err) {
-	case store.Transient:
+	switch sqlcall.Classify(err) {
+	case sqlcall.Transient:
 		return unavailable(text, "")
-	case store.RetryLater:
+	case sqlcall.RetryLater:
 		return &wire.Refusal{Code: codeMisconfigured, Detail: text}
 	}
 	return &wire.Refusal{Code: codeError, Detail: text}

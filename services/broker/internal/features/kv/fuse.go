@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -41,7 +42,7 @@ const opsKey = attribute.Key("queen.operations")
 // sees only its own errors.
 type fuser struct {
 	store   Store
-	batcher *dbcall.Batcher[keyOp, store.RawJSON]
+	batcher *dbcall.Batcher[keyOp, json.RawMessage]
 	seed    maphash.Seed
 
 	coalesced atomic.Int64 // operations that shared another operation's call
@@ -57,14 +58,14 @@ type keyOp struct {
 	key    uint64 // hash of the key, if it writes
 }
 
-type waiter = dbcall.Waiter[keyOp, store.RawJSON]
+type waiter = dbcall.Waiter[keyOp, json.RawMessage]
 
 // errAlone tells a caller to run its operation by itself.
 var errAlone = errors.New("repeat the operation outside a batch")
 
 func newFuser(st Store, concurrency int) *fuser {
 	f := &fuser{store: st, seed: maphash.MakeSeed()}
-	f.batcher = dbcall.NewBatcher(dbcall.Policy[keyOp, store.RawJSON]{
+	f.batcher = dbcall.NewBatcher(dbcall.Policy[keyOp, json.RawMessage]{
 		Concurrency: concurrency, StuckAfter: stuckAfter, Accept: f.accept, Flush: f.flush,
 	})
 	return f
@@ -72,7 +73,7 @@ func newFuser(st Store, concurrency int) *fuser {
 
 // do runs ops, an array of the one operation that s describes. ctx must not be cancellable,
 // because the whole batch may run under it.
-func (f *fuser) do(ctx context.Context, tenant uuid.UUID, ops json.RawMessage, s single) (store.RawJSON, error) {
+func (f *fuser) do(ctx context.Context, tenant uuid.UUID, ops json.RawMessage, s single) (json.RawMessage, error) {
 	op := keyOp{ctx: ctx, tenant: tenant, ops: ops, writes: s.writes}
 	if op.writes {
 		op.key = f.hash(tenant, s)
@@ -125,11 +126,11 @@ func (f *fuser) flush(batch []*waiter) {
 }
 
 // apply makes the call and returns one result for each operation.
-func (f *fuser) apply(batch []*waiter) (results []store.RawJSON, err error) {
+func (f *fuser) apply(batch []*waiter) (results []json.RawMessage, err error) {
 	first := &batch[0].In
 	if len(batch) == 1 {
 		result, err := f.store.KVApply(first.ctx, first.tenant, first.ops)
-		return []store.RawJSON{result}, err
+		return []json.RawMessage{result}, err
 	}
 	ops := append(make([]byte, 0, maxBatchBytes/8), '[')
 	for _, w := range batch {
@@ -159,7 +160,7 @@ func (f *fuser) apply(batch []*waiter) (results []store.RawJSON, err error) {
 // of its operations.
 func repeatable(err error) bool {
 	var rejected *store.KVRefused
-	return errors.As(err, &rejected) || !store.Ambiguous(err) && !errors.Is(err, pgdb.ErrPool)
+	return errors.As(err, &rejected) || !sqlcall.Ambiguous(err) && !errors.Is(err, pgdb.ErrPool)
 }
 
 func (f *fuser) hash(tenant uuid.UUID, s single) uint64 {
@@ -178,12 +179,12 @@ func elements(array []byte) []byte {
 }
 
 // distribute splits the results of n operations into what each would have returned alone.
-func distribute(results store.RawJSON, n int) ([]store.RawJSON, error) {
+func distribute(results json.RawMessage, n int) ([]json.RawMessage, error) {
 	dec := jsontext.NewDecoder(bytes.NewBuffer(results))
 	if _, err := dec.ReadToken(); err != nil {
 		return nil, fmt.Errorf("read the results: %w", err)
 	}
-	each := make([]store.RawJSON, n)
+	each := make([]json.RawMessage, n)
 	for i := range each {
 		element, err := dec.ReadValue()
 		if err != nil {
@@ -202,7 +203,7 @@ func distribute(results store.RawJSON, n int) ([]store.RawJSON, error) {
 
 // alone converts one result of a batch to the response that its operation would have got by itself:
 // an array of one element whose "index" is 0.
-func alone(element []byte, index int) (store.RawJSON, error) {
+func alone(element []byte, index int) (json.RawMessage, error) {
 	at, err := valueOffset(element, "index")
 	if err != nil {
 		return nil, err

@@ -42,15 +42,15 @@ type heldCall struct {
 
 func newHeldStore() *heldStore { return &heldStore{calls: make(chan heldCall)} }
 
-func (h *heldStore) KVApply(_ context.Context, tenant uuid.UUID, ops json.RawMessage) (store.RawJSON, error) {
+func (h *heldStore) KVApply(_ context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
 	return h.call(tenant, ops, false)
 }
 
-func (h *heldStore) KVTogether(_ context.Context, tenant uuid.UUID, ops json.RawMessage) (store.RawJSON, error) {
+func (h *heldStore) KVTogether(_ context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
 	return h.call(tenant, ops, true)
 }
 
-func (h *heldStore) call(tenant uuid.UUID, ops json.RawMessage, together bool) (store.RawJSON, error) {
+func (h *heldStore) call(tenant uuid.UUID, ops json.RawMessage, together bool) (json.RawMessage, error) {
 	var all []json.RawMessage
 	if err := json.Unmarshal(ops, &all); err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func (h *heldStore) call(tenant uuid.UUID, ops json.RawMessage, together bool) (
 		results[i] = fmt.Sprintf(`{"key": "\"index\": 7", "index": %d, "of": %q}`, i, op)
 	}
 	h.calls <- c
-	return store.RawJSON("[" + strings.Join(results, ", ") + "]"), <-c.response
+	return json.RawMessage("[" + strings.Join(results, ", ") + "]"), <-c.response
 }
 
 func op(kind string, key int) string {

@@ -251,7 +251,7 @@ func (a *Routes) kvNamespaces(c *httpapi.Exchange) error {
 		return err
 	}
 	httpapi.WarnOfCondition(c)
-	list, err := a.Keys.Namespaces(c.Ctx(), c.Call.Tenant)
+	list, err := a.Keys.Namespaces(c.Ctx(), c.Call.Scope())
 	if err != nil {
 		return err
 	}

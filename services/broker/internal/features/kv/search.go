@@ -34,7 +34,7 @@ type keyName struct {
 }
 
 // search lists the keys that contain p.Contains. It reads names first, and values only for the matches.
-func (s *Service) search(ctx context.Context, tenant uuid.UUID, p store.KVPage) (store.RawJSON, error) {
+func (s *Service) search(ctx context.Context, tenant uuid.UUID, p store.KVPage) (json.RawMessage, error) {
 	matches, deadline := entry.NameContains(p.Contains), time.Now().Add(searchTime)
 	out := keyPage[json.RawMessage]{Rows: []json.RawMessage{}}
 	names := p
@@ -93,7 +93,7 @@ func listKeys[Row any](ctx context.Context, s *Service, tenant uuid.UUID, p stor
 }
 
 // encodeKeys does not escape HTML, which could make the values six times as large.
-func encodeKeys(page keyPage[json.RawMessage]) (store.RawJSON, error) {
+func encodeKeys(page keyPage[json.RawMessage]) (json.RawMessage, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)

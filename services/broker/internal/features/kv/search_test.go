@@ -22,7 +22,7 @@ type numberedKeys struct {
 	last int
 }
 
-func (n numberedKeys) KVList(_ context.Context, _ uuid.UUID, p store.KVPage) (store.RawJSON, error) {
+func (n numberedKeys) KVList(_ context.Context, _ uuid.UUID, p store.KVPage) (json.RawMessage, error) {
 	at, _ := strconv.Atoi(p.After) // 0 on the first page
 	var rows []map[string]string
 	for ; at < n.last && len(rows) < p.Limit; at++ {

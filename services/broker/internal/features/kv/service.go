@@ -15,16 +15,17 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Store runs key/value operations. It has its own connection pool.
 type Store interface {
-	KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (store.RawJSON, error)
-	KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (store.RawJSON, error)
-	KVList(ctx context.Context, tenant uuid.UUID, p store.KVPage) (store.RawJSON, error)
-	KVNamespaces(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
+	KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error)
+	KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error)
+	KVList(ctx context.Context, tenant uuid.UUID, p store.KVPage) (json.RawMessage, error)
+	KVNamespaces(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error)
 }
 
 // Gate applies switches, quotas and rate limits. limits.Quotas implements it.
@@ -112,7 +113,7 @@ func (s *Service) CountTransactionOps(ops int) {
 }
 
 // call sends the operations to the database, in a batch if they are a single operation on one key.
-func (s *Service) call(ctx context.Context, tenant uuid.UUID, ops json.RawMessage, in *inspection) (store.RawJSON, error) {
+func (s *Service) call(ctx context.Context, tenant uuid.UUID, ops json.RawMessage, in *inspection) (json.RawMessage, error) {
 	if one, ok := in.single(); ok && s.fuser != nil {
 		return s.fuser.do(ctx, tenant, ops, one)
 	}
@@ -122,14 +123,14 @@ func (s *Service) call(ctx context.Context, tenant uuid.UUID, ops json.RawMessag
 // refund returns the quota charge, unless the call may have committed.
 func (s *Service) refund(c *limits.Charge, err error) {
 	var r *wire.Refusal
-	if errors.As(err, &r) && failed(r) && store.Ambiguous(r.Cause) {
+	if errors.As(err, &r) && failed(r) && sqlcall.Ambiguous(r.Cause) {
 		return
 	}
 	c.Refund()
 }
 
 // settle converts the store's response to an Outcome or an API error.
-func (s *Service) settle(d Demand, results store.RawJSON, err error) (Outcome, error) {
+func (s *Service) settle(d Demand, results json.RawMessage, err error) (Outcome, error) {
 	s.pool(d, err)
 	var lost *store.KVPrecondition
 	switch {
@@ -146,22 +147,22 @@ func (s *Service) settle(d Demand, results store.RawJSON, err error) (Outcome, e
 }
 
 // List returns one page of a namespace for the console. It counts as one read.
-func (s *Service) List(ctx context.Context, tenant uuid.UUID, p store.KVPage) (store.RawJSON, error) {
+func (s *Service) List(ctx context.Context, tenant uuid.UUID, p store.KVPage) (json.RawMessage, error) {
 	if p.Limit > s.cfg.PrefixLimit || p.Limit == 0 && s.cfg.PrefixLimit < pageDefault {
 		p.Limit = s.cfg.PrefixLimit
 	}
 	if p.Contains != "" {
-		return s.console(tenant, func() (store.RawJSON, error) { return s.search(ctx, tenant, p) })
+		return s.console(tenant, func() (json.RawMessage, error) { return s.search(ctx, tenant, p) })
 	}
-	return s.console(tenant, func() (store.RawJSON, error) { return s.store.KVList(ctx, tenant, p) })
+	return s.console(tenant, func() (json.RawMessage, error) { return s.store.KVList(ctx, tenant, p) })
 }
 
 // Namespaces returns the namespaces of a tenant. It counts as one read.
-func (s *Service) Namespaces(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error) {
-	return s.console(tenant, func() (store.RawJSON, error) { return s.store.KVNamespaces(ctx, tenant) })
+func (s *Service) Namespaces(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error) {
+	return s.console(scope.Tenant, func() (json.RawMessage, error) { return s.store.KVNamespaces(ctx, scope) })
 }
 
-func (s *Service) console(tenant uuid.UUID, read func() (store.RawJSON, error)) (store.RawJSON, error) {
+func (s *Service) console(tenant uuid.UUID, read func() (json.RawMessage, error)) (json.RawMessage, error) {
 	d := Demand{Ops: 1, Reads: 1}
 	if _, err := s.gate.KV(tenant, d.Quota(false)); err != nil {
 		return nil, err

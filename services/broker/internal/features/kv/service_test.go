@@ -22,6 +22,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
@@ -39,22 +40,22 @@ type fakeStore struct {
 	page store.KVPage
 }
 
-func (f *fakeStore) KVApply(_ context.Context, _ uuid.UUID, ops json.RawMessage) (store.RawJSON, error) {
+func (f *fakeStore) KVApply(_ context.Context, _ uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
 	f.ops = string(ops)
-	return store.RawJSON(`[{}]`), f.err
+	return json.RawMessage(`[{}]`), f.err
 }
 
-func (f *fakeStore) KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (store.RawJSON, error) {
+func (f *fakeStore) KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
 	return f.KVApply(ctx, tenant, ops)
 }
 
-func (f *fakeStore) KVList(_ context.Context, _ uuid.UUID, p store.KVPage) (store.RawJSON, error) {
+func (f *fakeStore) KVList(_ context.Context, _ uuid.UUID, p store.KVPage) (json.RawMessage, error) {
 	f.page = p
-	return store.RawJSON(`{}`), f.err
+	return json.RawMessage(`{}`), f.err
 }
 
-func (f *fakeStore) KVNamespaces(context.Context, uuid.UUID) (store.RawJSON, error) {
-	return store.RawJSON(`[]`), f.err
+func (f *fakeStore) KVNamespaces(context.Context, sqlcall.Scope) (json.RawMessage, error) {
+	return json.RawMessage(`[]`), f.err
 }
 
 // quotas is a quota store with one tenant, limited to 100 rows.

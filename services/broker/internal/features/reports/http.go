@@ -2,6 +2,7 @@ package reports
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/buildinfo"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -22,7 +24,7 @@ import (
 func Build(c *core.Core, api *httpapi.API, sp *spool.Spool) *Scrape {
 	(&Routes{
 		API: api, Store: c.Store, Queues: c.Store, Analytics: c.Store, Database: c.DB,
-		Prometheus: c.Telemetry.Handler(c.Logger), Version: buildinfo.Version(), Sink: c.Config.Sink,
+		Prometheus: c.Telemetry.Handler(c.Logger), Version: buildinfo.Version(), Sink: c.Config.Sink, Tenancy: c.Config.Security.Tenancy(),
 	}).Register()
 	return NewScrape(c.Config.Metrics.MaxQueues, ScrapeDeps{
 		Store: scrapeDatabase{c.Store, c.DB.DB}, Waiting: c.Counters.Waiting, Away: sp.Away, Meter: c.Meter("scrape"), Log: c.Logger,
@@ -39,14 +41,15 @@ type Routes struct {
 	Prometheus http.Handler
 	Version    string
 	Sink       config.Sink
+	Tenancy    bool
 
 	began time.Time
 }
 
 // Queues is the part of the store that reads queues.
 type Queues interface {
-	ListQueues(ctx context.Context, tenant uuid.UUID, cached bool) (store.RawJSON, error)
-	GetQueue(ctx context.Context, tenant uuid.UUID, queue string) (store.RawJSON, error)
+	ListQueues(ctx context.Context, scope sqlcall.Scope, cached bool) (json.RawMessage, error)
+	GetQueue(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
 }
 
 // Register adds the routes.
@@ -86,8 +89,8 @@ func (a *Routes) queueList() httpapi.Handler {
 // listQueues responds with all queues.
 func (a *Routes) listQueues(c *httpapi.Exchange, p *wire.Fields) error {
 	cached := p.Word("stats", "live", "cached") == "cached"
-	return c.Procedure("queue list", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Queues.ListQueues(ctx, c.Call.Tenant, cached)
+	return c.Procedure("queue list", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Queues.ListQueues(ctx, c.Call.Scope(), cached)
 	})
 }
 
@@ -101,7 +104,7 @@ func (a *Routes) getQueue(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Lookup("queue lookup", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Lookup("queue lookup", func(ctx context.Context) (json.RawMessage, error) {
 		if !list {
 			return a.Analytics.QueueTotals(ctx, c.Call.Tenant, queue)
 		}
@@ -119,7 +122,7 @@ func (a *Routes) getPartition(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	return c.Lookup("partition lookup", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Lookup("partition lookup", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Analytics.PartitionDetail(ctx, c.Call.Tenant, queue, partition)
 	})
 }
@@ -142,7 +145,7 @@ func (a *Routes) queueDepth(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Lookup("queue depth", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Lookup("queue depth", func(ctx context.Context) (json.RawMessage, error) {
 		doc, err := depth(a.Analytics, ctx, c.Call.Tenant, queue, group)
 		if doc == nil && err == nil {
 			return nil, entry.ErrNoQueue
@@ -153,22 +156,22 @@ func (a *Routes) queueDepth(c *httpapi.Exchange, p *wire.Fields) error {
 
 // overview handles GET /api/v1/resources/overview.
 func (a *Routes) overview(c *httpapi.Exchange) error {
-	return c.Procedure("overview", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Analytics.Overview(ctx, c.Call.Tenant)
+	return c.Procedure("overview", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Analytics.Overview(ctx, c.Call.Scope(), a.Tenancy)
 	})
 }
 
 // namespaces handles GET /api/v1/resources/namespaces.
 func (a *Routes) namespaces(c *httpapi.Exchange) error {
-	return c.Procedure("namespace list", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Analytics.Namespaces(ctx, c.Call.Tenant)
+	return c.Procedure("namespace list", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Analytics.Namespaces(ctx, c.Call.Scope())
 	})
 }
 
 // tasks handles GET /api/v1/resources/tasks.
 func (a *Routes) tasks(c *httpapi.Exchange) error {
-	return c.Procedure("task list", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Analytics.Tasks(ctx, c.Call.Tenant)
+	return c.Procedure("task list", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Analytics.Tasks(ctx, c.Call.Scope())
 	})
 }
 
@@ -186,7 +189,7 @@ func (a *Routes) partitionsChanged(c *httpapi.Exchange) error {
 		return err
 	}
 	return c.Repeating(func() error {
-		return c.Procedure("partition list", func(ctx context.Context) (store.RawJSON, error) {
+		return c.Procedure("partition list", func(ctx context.Context) (json.RawMessage, error) {
 			return a.Analytics.PartitionsChanged(ctx, c.Call.Tenant, entries, a.Sink.SafeFloor)
 		})
 	})
@@ -194,8 +197,8 @@ func (a *Routes) partitionsChanged(c *httpapi.Exchange) error {
 
 // stagingBacklog handles GET /api/v1/staging.
 func (a *Routes) stagingBacklog(c *httpapi.Exchange) error {
-	return c.Procedure("staging backlog", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Store.StagingBacklog(ctx, c.Call.Tenant)
+	return c.Procedure("staging backlog", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Store.StagingBacklog(ctx, c.Call.Scope())
 	})
 }
 
@@ -206,8 +209,8 @@ func (a *Routes) queuePage(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("queue list", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Analytics.QueuePage(ctx, c.Call.Tenant, f, page)
+	return c.Procedure("queue list", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Analytics.QueuePage(ctx, c.Call.Scope(), f, page)
 	})
 }
 
@@ -217,8 +220,8 @@ func (a *Routes) retentionPage(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("retention list", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Analytics.RetentionPage(ctx, c.Call.Tenant, queue, contains, page, retentionPartitionsMax)
+	return c.Procedure("retention list", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Analytics.RetentionPage(ctx, c.Call.Scope(), queue, contains, page, retentionPartitionsMax)
 	})
 }
 

@@ -3,6 +3,7 @@ package reports
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"math"
 	"net/http"
 	"time"
@@ -11,43 +12,44 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Analytics reads statistics, both current values and time series.
 type Analytics interface {
-	QueueDetail(ctx context.Context, tenant uuid.UUID, queue string) (store.RawJSON, error)
+	QueueDetail(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
 	// QueueDepth returns nil for an unknown queue.
-	QueueDepth(ctx context.Context, tenant uuid.UUID, queue, group string) (store.RawJSON, error)
+	QueueDepth(ctx context.Context, tenant uuid.UUID, queue, group string) (json.RawMessage, error)
 	// The next three leave the list of partitions out of Queues.GetQueue, QueueDetail and QueueDepth.
-	QueueTotals(ctx context.Context, tenant uuid.UUID, queue string) (store.RawJSON, error)
-	QueueDetailTotals(ctx context.Context, tenant uuid.UUID, queue string) (store.RawJSON, error)
-	QueueDepthTotals(ctx context.Context, tenant uuid.UUID, queue, group string) (store.RawJSON, error)
-	QueuePage(ctx context.Context, tenant uuid.UUID, f store.QueueFilter, p store.SortedPage) (store.RawJSON, error)
-	PartitionDetail(ctx context.Context, tenant uuid.UUID, queue, partition string) (store.RawJSON, error)
-	RetentionPage(ctx context.Context, tenant uuid.UUID, queue, contains string, p store.SortedPage, partitions int) (store.RawJSON, error)
-	Overview(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
-	Namespaces(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
-	Tasks(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
-	PartitionsChanged(ctx context.Context, tenant uuid.UUID, entries []store.ChangedEntry, floor time.Duration) (store.RawJSON, error)
+	QueueTotals(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
+	QueueDetailTotals(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
+	QueueDepthTotals(ctx context.Context, tenant uuid.UUID, queue, group string) (json.RawMessage, error)
+	QueuePage(ctx context.Context, scope sqlcall.Scope, f store.QueueFilter, p store.SortedPage) (json.RawMessage, error)
+	PartitionDetail(ctx context.Context, tenant uuid.UUID, queue, partition string) (json.RawMessage, error)
+	RetentionPage(ctx context.Context, scope sqlcall.Scope, queue, contains string, p store.SortedPage, partitions int) (json.RawMessage, error)
+	Overview(ctx context.Context, scope sqlcall.Scope, tenancy bool) (json.RawMessage, error)
+	Namespaces(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error)
+	Tasks(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error)
+	PartitionsChanged(ctx context.Context, tenant uuid.UUID, entries []store.ChangedEntry, floor time.Duration) (json.RawMessage, error)
 
-	Status(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
-	StatusQueues(ctx context.Context, f store.StatusFilter) (store.RawJSON, error)
-	Analytics(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
-	RefreshStatsNow(ctx context.Context) (store.RawJSON, error)
+	Status(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
+	StatusQueues(ctx context.Context, f store.StatusFilter) (json.RawMessage, error)
+	Analytics(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
+	RefreshStatsNow(ctx context.Context) (json.RawMessage, error)
 
-	BacklogSeries(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
-	QueueLag(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
-	QueueOps(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
-	QueueParkedReplicas(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
-	RetentionTimeseries(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
-	SystemMetrics(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
-	WorkerMetrics(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
-	Workload(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
-	DLQSignatures(ctx context.Context, f store.SignatureFilter) (store.RawJSON, error)
-	PartitionLiveness(ctx context.Context, f store.LivenessFilter) (store.RawJSON, error)
-	PostgresStats(ctx context.Context) (store.RawJSON, error)
+	BacklogSeries(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
+	QueueLag(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
+	QueueOps(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
+	QueueParkedReplicas(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
+	RetentionTimeseries(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
+	SystemMetrics(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
+	WorkerMetrics(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
+	Workload(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
+	DLQSignatures(ctx context.Context, f store.SignatureFilter) (json.RawMessage, error)
+	PartitionLiveness(ctx context.Context, f store.LivenessFilter) (json.RawMessage, error)
+	PostgresStats(ctx context.Context) (json.RawMessage, error)
 }
 
 func (a *Routes) addAnalyticsRoutes() {
@@ -88,7 +90,7 @@ type seriesFilter struct {
 
 // series returns the handler for a time series that takes a window and the given filters.
 func (a *Routes) series(
-	verb string, read func(r Analytics, ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error), filters ...seriesFilter,
+	verb string, read func(r Analytics, ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error), filters ...seriesFilter,
 ) httpapi.Handler {
 	names := []string{"from", "to"}
 	for _, filter := range filters {
@@ -104,7 +106,7 @@ func (a *Routes) series(
 			return err
 		}
 		f.Tenant = c.Call.Tenant
-		return c.Procedure(verb, func(ctx context.Context) (store.RawJSON, error) { return read(a.Analytics, ctx, f) })
+		return c.Procedure(verb, func(ctx context.Context) (json.RawMessage, error) { return read(a.Analytics, ctx, f) })
 	})
 }
 
@@ -161,7 +163,7 @@ func (a *Routes) statusQueues(c *httpapi.Exchange, p *wire.Fields) error {
 		return err
 	}
 	f.Tenant = c.Call.Tenant
-	return c.Procedure("queue status", func(ctx context.Context) (store.RawJSON, error) { return a.Analytics.StatusQueues(ctx, f) })
+	return c.Procedure("queue status", func(ctx context.Context) (json.RawMessage, error) { return a.Analytics.StatusQueues(ctx, f) })
 }
 
 const statusQueuesDefault = 100
@@ -180,7 +182,7 @@ func (a *Routes) statusQueue(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Lookup("queue status", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Lookup("queue status", func(ctx context.Context) (json.RawMessage, error) {
 		return detail(a.Analytics, ctx, c.Call.Tenant, queue)
 	})
 }
@@ -205,12 +207,12 @@ func (a *Routes) messageVolume(c *httpapi.Exchange, p *wire.Fields) error {
 		return err
 	}
 	f.Tenant = c.Call.Tenant
-	return c.Procedure("analytics", func(ctx context.Context) (store.RawJSON, error) { return a.Analytics.Analytics(ctx, f) })
+	return c.Procedure("analytics", func(ctx context.Context) (json.RawMessage, error) { return a.Analytics.Analytics(ctx, f) })
 }
 
 // backlogSeries handles GET /api/v1/analytics/backlog.
 func (a *Routes) backlogSeries(c *httpapi.Exchange, p *wire.Fields) error {
-	f := store.TimeseriesFilter{Tenant: c.Call.Tenant, Queue: p.Name("queue", wire.KindQueue)}
+	f := store.TimeseriesFilter{Scope: c.Call.Scope(), Queue: p.Name("queue", wire.KindQueue)}
 	f.From, f.To = window(p, seriesWindowMax)
 	if f.Queue == "" && c.Call.Queues != nil {
 		p.Fail(entry.OutsideQueues("the backlog without the parameter queue covers all queues"))
@@ -218,7 +220,7 @@ func (a *Routes) backlogSeries(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := cmp.Or(p.Err(), c.Call.CheckQueues(f.Queue)); err != nil {
 		return err
 	}
-	return c.Lookup("backlog", func(ctx context.Context) (store.RawJSON, error) { return a.Analytics.BacklogSeries(ctx, f) })
+	return c.Lookup("backlog", func(ctx context.Context) (json.RawMessage, error) { return a.Analytics.BacklogSeries(ctx, f) })
 }
 
 // refreshStats handles POST /api/v1/stats/refresh. It ignores the body.
@@ -244,7 +246,7 @@ func (a *Routes) dlqSignatures(c *httpapi.Exchange, p *wire.Fields) error {
 		return err
 	}
 	f.Tenant = c.Call.Tenant
-	return c.Procedure("dead letter signatures", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Procedure("dead letter signatures", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Analytics.DLQSignatures(ctx, f)
 	})
 }
@@ -267,7 +269,7 @@ func (a *Routes) partitionLiveness(c *httpapi.Exchange, p *wire.Fields) error {
 		return err
 	}
 	f.Tenant = c.Call.Tenant
-	return c.Procedure("partition liveness", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Procedure("partition liveness", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Analytics.PartitionLiveness(ctx, f)
 	})
 }

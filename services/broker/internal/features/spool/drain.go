@@ -17,6 +17,7 @@ import (
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -178,7 +179,7 @@ func (d *drain) drainRound(ctx context.Context) error {
 	switch {
 	case err == nil:
 		d.limit = min(2*d.limit, roundMessages)
-	case store.Suspended(err): // the next round sets the messages aside
+	case sqlcall.Suspended(err): // the next round sets the messages aside
 		return nil
 	case !rejects(err) || r.count == 0:
 		return err
@@ -211,7 +212,7 @@ func (d *drain) grant(messages int) {
 // rejects reports whether an error will recur for as long as a round contains the same messages.
 func rejects(err error) bool {
 	return errors.Is(err, disk.ErrUnreadable) || errors.Is(err, errPack) || errors.Is(err, produce.ErrUndecided) ||
-		store.Classify(err) == store.Permanent && !store.Unreadable(err)
+		sqlcall.Classify(err) == sqlcall.Permanent && !sqlcall.Unreadable(err)
 }
 
 // reject moves the only message of a round to the folder failed.

@@ -9,7 +9,7 @@ import (
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 const (
@@ -91,7 +91,7 @@ func (s *Spool) endOutage(ctx context.Context, p *period) {
 // busy pool does not.
 func provesOutage(err error) bool {
 	return errors.Is(err, pgdb.ErrStandbyWait) ||
-		dbcall.Outage(err) && !store.Ambiguous(err) && !store.NotSent(err) && !errors.Is(err, pgdb.ErrExhausted) ||
+		dbcall.Outage(err) && !sqlcall.Ambiguous(err) && !sqlcall.NotSent(err) && !errors.Is(err, pgdb.ErrExhausted) ||
 		errors.Is(err, pgdb.ErrPool) && !errors.Is(err, pgdb.ErrExhausted)
 }
 

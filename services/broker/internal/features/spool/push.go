@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/internal/logging"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // maxThrottle is the longest that a push waits for the drain before it goes to disk.
@@ -203,7 +203,7 @@ func (s *Spool) takeBack(ctx context.Context, p *period, parts []produce.Part) (
 	for i := range parts {
 		for n := range parts[i].Messages {
 			m := &parts[i].Messages[n]
-			if m.Outcome != produce.Failed || store.Suspended(m.Err) || errors.Is(m.Err, produce.ErrUndecided) {
+			if m.Outcome != produce.Failed || sqlcall.Suspended(m.Err) || errors.Is(m.Err, produce.ErrUndecided) {
 				continue
 			}
 			away := p.ctx.Err() != nil

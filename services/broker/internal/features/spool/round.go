@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/internal/envelope"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -149,15 +150,15 @@ func (d *drain) store(ctx context.Context, r *round) error {
 			return err
 		}
 		results, err := d.Store.DrainSpool(ctx, r.SpoolRange, segments, lockWait)
-		if store.MustEncrypt(err) && !reread {
+		if sqlcall.MustEncrypt(err) && !reread {
 			reread = true
 			continue
 		}
-		if text, noKey := store.MissingKey(err); noKey { // the messages wait for a broker that has one
+		if text, noKey := sqlcall.MissingKey(err); noKey { // the messages wait for a broker that has one
 			return fmt.Errorf("%s: %w", text, envelope.ErrUnknownKey)
 		}
 		if err != nil {
-			if store.Ambiguous(err) {
+			if sqlcall.Ambiguous(err) {
 				d.unconfirmed = r
 			}
 			return err

@@ -9,7 +9,6 @@ import (
 
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (
@@ -70,7 +69,7 @@ func (e *expiry) run(ctx context.Context) error {
 		for expired := true; expired; expired = expired && time.Now().Before(until) {
 			err := e.db.Row(ctx, "expire SQS messages", `SELECT * FROM queen.sqs_expire_step_v1($1, $2, $3)`, []any{queue, p.at, p.id}, &p.at, &p.id, &expired)
 			if err != nil {
-				if !store.Locked(err) {
+				if !sqlcall.Locked(err) {
 					failed = err
 				}
 				break

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -99,7 +100,7 @@ func (s *Service) put(ctx context.Context, call *entry.Call, q *store.SQSQueue, 
 		}
 	}
 	err := s.manage(ctx, "configure", func(ctx context.Context) error { return s.Store.SQSPutQueue(ctx, q, after.forSQL(q.FIFO, parsed)) })
-	if _, noKey := store.MissingKey(err); noKey {
+	if _, noKey := sqlcall.MissingKey(err); noKey {
 		name := attrManagedKey
 		if parsed[attrKMSKey] != "" {
 			name = attrKMSKey

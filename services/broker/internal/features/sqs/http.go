@@ -11,7 +11,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -105,7 +104,7 @@ func nativeError(err error) error {
 	case !ok:
 		return err
 	case rejected.Code == QueueDoesNotExist:
-		return &entry.ResultError{Reason: entry.ErrNotFound, Result: store.RawJSON(`{"error":"SQS queue not found"}`)}
+		return &entry.ResultError{Reason: entry.ErrNotFound, Result: json.RawMessage(`{"error":"SQS queue not found"}`)}
 	case rejected.Code == ServiceUnavailable, rejected.Code == QueueNameExists: // another request came first
 		return &entry.Error{Kind: entry.KindUnavailable, Text: "other requests are changing the queue; try again"}
 	}

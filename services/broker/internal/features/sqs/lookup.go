@@ -56,7 +56,7 @@ func (s *Service) list(ctx context.Context, caller *entry.Caller, prefix, target
 	}
 	limit := valueOr(page.MaxResults, maxListedQueues)
 	err = s.manage(ctx, "list queues", func(ctx context.Context) (err error) {
-		names, err = s.Store.SQSQueues(caller.Queues.Filtering(ctx), caller.Tenant, prefix, target, after, limit+1)
+		names, err = s.Store.SQSQueues(ctx, caller.Scope(), prefix, target, after, limit+1)
 		return err
 	})
 	if len(names) > limit && page.MaxResults != nil {

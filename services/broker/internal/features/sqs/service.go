@@ -2,6 +2,7 @@ package sqs
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
@@ -14,7 +15,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/meters"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/telemetry"
 )
 
@@ -58,7 +58,7 @@ func (s *Service) inSlot(ctx context.Context, class limits.Class, verb string, c
 
 // manage makes a database call that may be slow, in a management slot.
 func (s *Service) manage(ctx context.Context, verb string, call func(context.Context) error) error {
-	_, err := s.Gate.Slots.Run(ctx, verb, nil, func(ctx context.Context) (store.RawJSON, error) {
+	_, err := s.Gate.Slots.Run(ctx, verb, nil, func(ctx context.Context) (json.RawMessage, error) {
 		return nil, dbcall.Retry(ctx, time.Now().Add(retryFor), call)
 	})
 	return err

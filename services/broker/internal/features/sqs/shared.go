@@ -7,7 +7,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 const (
@@ -51,7 +51,7 @@ func (t *shared[In, Out]) do(ctx context.Context, in In) (out Out, err error) {
 	}
 	out, err = t.batcher.Do(ctx, in, gate.Timeout())
 	leave()
-	if !errors.Is(err, store.ErrLocked) {
+	if !errors.Is(err, sqlcall.ErrLocked) {
 		return out, err
 	}
 	err = dbcall.WhileLocked(ctx, time.Now().Add(conflictTimeout), func(ctx context.Context) error {
@@ -82,7 +82,7 @@ func (t *shared[In, Out]) flush(batch []*dbcall.Waiter[In, Out]) {
 		var none Out
 		dbcall.FailSpan(ctx, err)
 		// A suspension rejects every request of the queue.
-		if !store.Suspended(err) && dbcall.Halved(batch, err, t.flush) {
+		if !sqlcall.Suspended(err) && dbcall.Halved(batch, err, t.flush) {
 			return
 		}
 		dbcall.FinishAll(batch, none, dbcall.Failed(t.verb, err))

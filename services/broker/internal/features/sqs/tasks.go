@@ -11,6 +11,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wakeup"
 )
@@ -157,7 +158,7 @@ func (s *Service) runTask(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout) // a broker that stops finishes its step
 	defer cancel()
 	err = s.withQueue(ctx, task.Tenant, task.Source, func(q *queue) error { return q.step(ctx, task) })
-	if errors.Is(err, errNoQueue) || store.Suspended(err) {
+	if errors.Is(err, errNoQueue) || sqlcall.Suspended(err) {
 		return nil
 	}
 	return err

@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/envelope"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -81,7 +82,7 @@ func (q *queue) write(ctx context.Context, messages []message, commit func(store
 			return err
 		}
 		stored, err := commit(segments)
-		if store.MustEncrypt(err) && !exact {
+		if sqlcall.MustEncrypt(err) && !exact {
 			continue
 		}
 		if stored && err == nil {

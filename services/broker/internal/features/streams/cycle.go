@@ -16,6 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -128,7 +129,7 @@ func (c *cycle) commit(ctx context.Context) (out store.CycleResult, err error) {
 	}
 	var last, unpackable, notAdmitted error
 	submit := func(ctx context.Context) (err error) {
-		if store.MustEncrypt(last) {
+		if sqlcall.MustEncrypt(last) {
 			if unpackable = batch.Pack(ctx, true); unpackable != nil {
 				return nil //nolint:nilerr // ends the retries; the error is returned below
 			}

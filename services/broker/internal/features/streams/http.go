@@ -3,6 +3,7 @@ package streams
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -12,7 +13,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/logging"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -56,7 +56,7 @@ func (a *Routes) registerStreamQuery(c *httpapi.Exchange) error {
 	if err := c.Call.CheckQueues(q.SourceQueue, cmp.Or(q.SinkQueue, q.SourceQueue)); err != nil {
 		return err
 	}
-	resp, err := a.Streams.Register(c.Ctx(), c.Call.Tenant, q)
+	resp, err := a.Streams.Register(c.Ctx(), c.Call.Scope(), q)
 	if err == nil {
 		q.Reset = resp.Reset != nil && *resp.Reset // the same hash keeps the state, whatever the request says
 	}
@@ -73,8 +73,8 @@ func (a *Routes) listStreamQueries(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("stream query list", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Streams.List(ctx, c.Call.Tenant, after, limit)
+	return c.Procedure("stream query list", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Streams.List(ctx, c.Call.Scope(), after, limit)
 	})
 }
 
@@ -84,7 +84,7 @@ func (a *Routes) deleteStreamQuery(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	existed, err := a.Streams.Delete(c.Ctx(), c.Call.Tenant, query)
+	existed, err := a.Streams.Delete(c.Ctx(), c.Call.Scope(), query)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -52,7 +54,7 @@ func (s *Service) call(ctx context.Context, class limits.Class, op func(context.
 // failure converts the error of a database call. It returns nil for nil.
 func (s *Service) failure(err error) error {
 	switch {
-	case err == nil, errors.Is(err, limits.ErrOverloaded), store.Suspended(err):
+	case err == nil, errors.Is(err, limits.ErrOverloaded), sqlcall.Suspended(err):
 		return err
 	case store.UnstorableJSON(err):
 		return entry.Invalid(
@@ -76,12 +78,12 @@ func (s *Service) rejection(code string) error {
 
 // Register creates, updates or resets a query. It returns a response along with ErrConflict and
 // ErrDenied. A reset deletes the state in as many transactions as its size requires.
-func (s *Service) Register(ctx context.Context, tenant uuid.UUID, q wire.StreamQuery) (wire.StreamRegistered, error) {
+func (s *Service) Register(ctx context.Context, scope sqlcall.Scope, q wire.StreamQuery) (wire.StreamRegistered, error) {
 	var out store.StreamRegistered
 	var reset bool
 	for more := true; more; more = out.Pending {
 		err := s.call(ctx, limits.ClassMaint, func(ctx context.Context) (err error) {
-			out, err = s.Store.RegisterStreamQuery(ctx, tenant, store.StreamQuery(q))
+			out, err = s.Store.RegisterStreamQuery(ctx, scope, store.StreamQuery(q))
 			return err
 		})
 		if err != nil {
@@ -102,10 +104,10 @@ func (s *Service) Register(ctx context.Context, tenant uuid.UUID, q wire.StreamQ
 
 // Delete removes a query and its state, in as many transactions as its size requires. It reports
 // whether the query existed.
-func (s *Service) Delete(ctx context.Context, tenant uuid.UUID, name string) (existed bool, err error) {
+func (s *Service) Delete(ctx context.Context, scope sqlcall.Scope, name string) (existed bool, err error) {
 	for pending := true; pending && err == nil; {
 		err = s.call(ctx, limits.ClassMaint, func(ctx context.Context) error {
-			deleted, more, err := s.Store.DeleteStreamQuery(ctx, tenant, name)
+			deleted, more, err := s.Store.DeleteStreamQuery(ctx, scope, name)
 			existed, pending = existed || deleted || more, more
 			return err
 		})
@@ -114,8 +116,8 @@ func (s *Service) Delete(ctx context.Context, tenant uuid.UUID, name string) (ex
 }
 
 // List returns the page of queries that follows the name after, with the size of their state.
-func (s *Service) List(ctx context.Context, tenant uuid.UUID, after string, limit int) (store.RawJSON, error) {
-	return s.Store.StreamQueries(ctx, tenant, after, limit)
+func (s *Service) List(ctx context.Context, scope sqlcall.Scope, after string, limit int) (json.RawMessage, error) {
+	return s.Store.StreamQueries(ctx, scope, after, limit)
 }
 
 const (

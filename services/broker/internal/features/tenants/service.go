@@ -17,6 +17,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -34,25 +35,25 @@ type Service struct {
 }
 
 // Page returns a page of tenants.
-func (s *Service) Page(ctx context.Context, call *entry.Call, f store.TenantFilter) (store.RawJSON, error) {
+func (s *Service) Page(ctx context.Context, call *entry.Call, f store.TenantFilter) (json.RawMessage, error) {
 	if err := call.Enter(entry.ReadTenants); err != nil {
 		return nil, err
 	}
-	return s.Gate.Slots.Read(ctx, "tenant list", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
+	return s.Gate.Slots.Read(ctx, "tenant list", entry.ErrProcedure, func(ctx context.Context) (json.RawMessage, error) {
 		return s.Store.TenantPage(ctx, f)
 	})
 }
 
 // Get describes one tenant.
-func (s *Service) Get(ctx context.Context, call *entry.Call, tenant uuid.UUID) (store.RawJSON, error) {
+func (s *Service) Get(ctx context.Context, call *entry.Call, tenant uuid.UUID) (json.RawMessage, error) {
 	if err := call.Enter(entry.ReadTenants); err != nil {
 		return nil, err
 	}
 	return s.describe(ctx, tenant)
 }
 
-func (s *Service) describe(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error) {
-	return s.Gate.Slots.Read(ctx, "tenant lookup", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
+func (s *Service) describe(ctx context.Context, tenant uuid.UUID) (json.RawMessage, error) {
+	return s.Gate.Slots.Read(ctx, "tenant lookup", entry.ErrProcedure, func(ctx context.Context) (json.RawMessage, error) {
 		return s.Store.DescribeTenant(ctx, tenant)
 	})
 }
@@ -101,7 +102,7 @@ const (
 
 // Suspend returns the tenant once nothing can commit for it and all brokers reject its requests. After a
 // *store.OpenWritersError, its new writes stay rejected.
-func (s *Service) Suspend(ctx context.Context, call *entry.Call, tenant uuid.UUID) (store.RawJSON, error) {
+func (s *Service) Suspend(ctx context.Context, call *entry.Call, tenant uuid.UUID) (json.RawMessage, error) {
 	if err := enter(call, entry.SuspendTenant, tenant); err != nil {
 		return nil, err
 	}
@@ -121,7 +122,7 @@ func (s *Service) Suspend(ctx context.Context, call *entry.Call, tenant uuid.UUI
 
 // describeSuspended fails unless the suspension still holds. Suspend waits without a lock, so the tenant may have
 // been resumed, and even suspended again by a call that still waits for writers.
-func (s *Service) describeSuspended(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error) {
+func (s *Service) describeSuspended(ctx context.Context, tenant uuid.UUID) (json.RawMessage, error) {
 	doc, err := s.describe(ctx, tenant)
 	if err != nil {
 		return nil, err
@@ -148,7 +149,7 @@ func (s *Service) awaitWriters(ctx context.Context, tenant uuid.UUID) error {
 }
 
 // Resume makes a tenant active and returns it. force allows that for one that lives in another cell.
-func (s *Service) Resume(ctx context.Context, call *entry.Call, tenant uuid.UUID, force bool) (store.RawJSON, error) {
+func (s *Service) Resume(ctx context.Context, call *entry.Call, tenant uuid.UUID, force bool) (json.RawMessage, error) {
 	if err := enter(call, entry.ResumeTenant, tenant); err != nil {
 		return nil, err
 	}
@@ -172,7 +173,7 @@ const (
 )
 
 // Erase begins the erasure of a suspended tenant, and finishes that of a small one. It returns the tenant.
-func (s *Service) Erase(ctx context.Context, call *entry.Call, tenant uuid.UUID) (doc store.RawJSON, finished bool, err error) {
+func (s *Service) Erase(ctx context.Context, call *entry.Call, tenant uuid.UUID) (doc json.RawMessage, finished bool, err error) {
 	if err := enter(call, entry.EraseTenant, tenant); err != nil {
 		return nil, false, err
 	}
@@ -204,7 +205,7 @@ func (s *Service) eraseSome(ctx context.Context, tenant uuid.UUID) {
 	defer s.slots.Release(1)
 	for total, began := int64(0), time.Now(); total < requestRows && time.Since(began) < requestTime; {
 		rows, err := s.Store.ErasureStep(ctx, tenant, stepRows)
-		if err != nil && !errors.Is(err, store.ErrLocked) {
+		if err != nil && !errors.Is(err, sqlcall.ErrLocked) {
 			s.Logger.WarnContext(ctx, "erasure step failed", slog.String(logging.KeyTenant, tenant.String()), logging.Err(err))
 		}
 		if err != nil || rows == 0 {

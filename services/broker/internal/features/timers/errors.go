@@ -11,6 +11,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -77,7 +78,7 @@ func rejectedFor(r *store.TimersRefused) *wire.Refusal {
 // failure maps the errors that the request did not cause.
 func failure(err error) *wire.Refusal {
 	text, fromServer := dbcall.ServerText(err)
-	_, noKey := store.MissingKey(err)
+	_, noKey := sqlcall.MissingKey(err)
 	switch {
 	case noKey:
 		return unavailable(wire.CodeKeyMissing, text)
@@ -89,15 +90,15 @@ func failure(err error) *wire.Refusal {
 		return unavailable(reasonTimeout, dbcall.Detail(err))
 	case errors.Is(err, context.DeadlineExceeded), dbcall.Canceled(err):
 		return unavailable(reasonTimeout, dbcall.TimeoutText)
-	case store.Unreadable(err):
+	case sqlcall.Unreadable(err):
 		return broken(CodeError, reasonUnreadable, err.Error())
 	case !fromServer:
 		return unavailable(reasonConnection, "the connection to the database was lost")
 	}
-	switch store.Classify(err) {
-	case store.Transient:
+	switch sqlcall.Classify(err) {
+	case sqlcall.Transient:
 		return unavailable(text, "")
-	case store.RetryLater:
+	case sqlcall.RetryLater:
 		return broken(CodeMisconfigured, "", text)
 	}
 	return broken(CodeError, "", text)

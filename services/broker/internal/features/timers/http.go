@@ -40,10 +40,10 @@ type Routes struct {
 
 // Timers stores messages for later delivery. Its errors are *wire.Refusal.
 type Timers interface {
-	Apply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (store.RawJSON, error)
-	Cancel(ctx context.Context, tenant uuid.UUID, queue, key, txn string) (store.RawJSON, error)
-	Peek(ctx context.Context, tenant uuid.UUID, queue, key string) (store.RawJSON, error)
-	List(ctx context.Context, tenant uuid.UUID, queue, after string, limit int) (store.RawJSON, error)
+	Apply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (json.RawMessage, error)
+	Cancel(ctx context.Context, tenant uuid.UUID, queue, key, txn string) (json.RawMessage, error)
+	Peek(ctx context.Context, tenant uuid.UUID, queue, key string) (json.RawMessage, error)
+	List(ctx context.Context, tenant uuid.UUID, queue, after string, limit int) (json.RawMessage, error)
 	Count(ctx context.Context, tenant uuid.UUID, queue, prefix string) (int64, error)
 }
 
@@ -275,8 +275,8 @@ func (a *Routes) listTimerQueues(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("timer queue list", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Store.TimerQueues(ctx, c.Call.Tenant, after, limit)
+	return c.Procedure("timer queue list", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Store.TimerQueues(ctx, c.Call.Scope(), after, limit)
 	})
 }
 
@@ -286,7 +286,7 @@ func (a *Routes) listStuckTimers(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("stuck timer list", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Store.StuckTimers(ctx, c.Call.Tenant, queue, limit)
+	return c.Procedure("stuck timer list", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Store.StuckTimers(ctx, c.Call.Scope(), queue, limit)
 	})
 }

@@ -2,6 +2,7 @@ package timers
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"net/url"
 
@@ -9,7 +10,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -84,7 +84,7 @@ func (a *Routes) listSchedules(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("schedule list", func(ctx context.Context) (store.RawJSON, error) {
+	return c.Procedure("schedule list", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Store.ListSchedules(ctx, c.Call.Tenant, queue, prefix, after, limit)
 	})
 }
@@ -95,8 +95,8 @@ func (a *Routes) listScheduleQueues(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return c.Procedure("schedule queue list", func(ctx context.Context) (store.RawJSON, error) {
-		return a.Store.ScheduleQueues(ctx, c.Call.Tenant, after, limit)
+	return c.Procedure("schedule queue list", func(ctx context.Context) (json.RawMessage, error) {
+		return a.Store.ScheduleQueues(ctx, c.Call.Scope(), after, limit)
 	})
 }
 

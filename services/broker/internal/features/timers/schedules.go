@@ -2,6 +2,7 @@ package timers
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/internal/cron"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -28,7 +30,7 @@ type Schedules struct{ *core.Core }
 
 // Put creates or replaces a schedule, and returns it as Get does. producerSub is the authenticated
 // caller, or "". Bad input is a *wire.Error, and an exceeded limit a *wire.Refusal.
-func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queue, key string, in wire.Schedule) (store.RawJSON, error) {
+func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queue, key string, in wire.Schedule) (json.RawMessage, error) {
 	w, err := s.validate(in)
 	if err != nil {
 		return nil, err
@@ -46,7 +48,7 @@ func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queu
 		return nil, err
 	}
 	put, err := s.write(ctx, tenant, w, overQuota == nil)
-	if put.Status != store.ScheduleCreated && (err == nil || !store.Ambiguous(err)) {
+	if put.Status != store.ScheduleCreated && (err == nil || !sqlcall.Ambiguous(err)) {
 		charge.Refund()
 	}
 	switch {
@@ -101,7 +103,7 @@ func (s *Schedules) write(ctx context.Context, tenant uuid.UUID, v validated, cr
 		}
 		put, err := s.KeysStore.PutSchedule(ctx, tenant, row, create)
 		switch {
-		case store.MustEncrypt(err) && !exact:
+		case sqlcall.MustEncrypt(err) && !exact:
 			exact = true
 		case err == nil && put.Status == store.ScheduleStale:
 			from = put.Now
@@ -112,7 +114,7 @@ func (s *Schedules) write(ctx context.Context, tenant uuid.UUID, v validated, cr
 }
 
 // Get returns a schedule with its payload in the clear, or nil if there is none.
-func (s *Schedules) Get(ctx context.Context, tenant uuid.UUID, queue, key string) (store.RawJSON, error) {
+func (s *Schedules) Get(ctx context.Context, tenant uuid.UUID, queue, key string) (json.RawMessage, error) {
 	stored, err := s.KeysStore.GetSchedule(ctx, tenant, queue, key)
 	if err != nil || stored.View == nil {
 		return nil, err
@@ -131,6 +133,6 @@ func (s *Schedules) Delete(ctx context.Context, tenant uuid.UUID, queue, key str
 }
 
 // withPayload adds the member "payload" to a JSON object that has other members.
-func withPayload(view, payload []byte) store.RawJSON {
+func withPayload(view, payload []byte) json.RawMessage {
 	return slices.Concat(view[:len(view)-1], []byte(`, "payload": `), payload, []byte("}"))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -21,8 +22,8 @@ import (
 // Store is the part of the store that a Service needs.
 type Store interface {
 	TimersApply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (store.TimersApplied, error)
-	TimerPeek(ctx context.Context, tenant uuid.UUID, queue, key string) (store.RawJSON, error)
-	TimersList(ctx context.Context, tenant uuid.UUID, queue, after string, limit int) (store.RawJSON, error)
+	TimerPeek(ctx context.Context, tenant uuid.UUID, queue, key string) (json.RawMessage, error)
+	TimersList(ctx context.Context, tenant uuid.UUID, queue, after string, limit int) (json.RawMessage, error)
 	TimersCount(ctx context.Context, tenant uuid.UUID, queue, prefix string) (int64, error)
 }
 
@@ -62,13 +63,13 @@ func New(deps Deps) *Service { return &Service{Deps: deps, metrics: newMetrics(d
 // Apply runs a JSON array of operations atomically and returns the array of their results.
 // producerSub is the authenticated caller, or "". Once the call has passed its checks, a client
 // that disconnects does not interrupt it.
-func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (store.RawJSON, error) {
+func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (json.RawMessage, error) {
 	p, err := s.Edge.Prepare(tenant, ops, false)
 	if err != nil {
 		return nil, s.reject(ctx, err)
 	}
 	if p.Count == 0 {
-		return store.RawJSON("[]"), nil
+		return json.RawMessage("[]"), nil
 	}
 	charge, err := s.Quota.Timers(tenant, limits.TimersDemand{Schedules: p.Schedules, Others: p.Others})
 	if err != nil {
@@ -76,7 +77,7 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, producerSub strin
 	}
 	out, err := s.apply(context.WithoutCancel(ctx), tenant, producerSub, &p)
 	var rejected *wire.Refusal
-	if err != nil && (!store.Ambiguous(err) || errors.As(err, &rejected) && rejected.Code == entry.CodeTimersBadRequest) {
+	if err != nil && (!sqlcall.Ambiguous(err) || errors.As(err, &rejected) && rejected.Code == entry.CodeTimersBadRequest) {
 		charge.Refund()
 	}
 	if err != nil {
@@ -89,10 +90,10 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, producerSub strin
 }
 
 // apply runs prepared operations and announces the earliest timer that they scheduled.
-func (s *Service) apply(ctx context.Context, tenant uuid.UUID, producerSub string, p *Prepared) (store.RawJSON, error) {
+func (s *Service) apply(ctx context.Context, tenant uuid.UUID, producerSub string, p *Prepared) (json.RawMessage, error) {
 	began := time.Now()
 	applied, err := s.submit(ctx, tenant, producerSub, p, false)
-	if store.MustEncrypt(err) {
+	if sqlcall.MustEncrypt(err) {
 		applied, err = s.submit(ctx, tenant, producerSub, p, true)
 	}
 	s.metrics.took(ctx, callApply, began)
@@ -122,7 +123,7 @@ func (s *Service) submit(ctx context.Context, tenant uuid.UUID, producerSub stri
 
 // Cancel cancels one timer and returns the result. Switches and quotas do not apply. txn is used
 // only to be echoed if the timer does not exist.
-func (s *Service) Cancel(ctx context.Context, tenant uuid.UUID, queue, key, txn string) (store.RawJSON, error) {
+func (s *Service) Cancel(ctx context.Context, tenant uuid.UUID, queue, key, txn string) (json.RawMessage, error) {
 	op := struct {
 		Op    string `json:"op"`
 		Queue string `json:"queue"`
@@ -145,14 +146,14 @@ func (s *Service) Cancel(ctx context.Context, tenant uuid.UUID, queue, key, txn 
 }
 
 // Peek returns one timer with its payload. If it does not exist, "found" is false.
-func (s *Service) Peek(ctx context.Context, tenant uuid.UUID, queue, key string) (store.RawJSON, error) {
+func (s *Service) Peek(ctx context.Context, tenant uuid.UUID, queue, key string) (json.RawMessage, error) {
 	defer s.metrics.took(ctx, callPeek, time.Now())
 	out, err := s.Store.TimerPeek(ctx, tenant, queue, key)
 	return out, s.reject(ctx, err)
 }
 
 // List returns a page of the timers of a queue, in the order of their keys.
-func (s *Service) List(ctx context.Context, tenant uuid.UUID, queue, after string, limit int) (store.RawJSON, error) {
+func (s *Service) List(ctx context.Context, tenant uuid.UUID, queue, after string, limit int) (json.RawMessage, error) {
 	defer s.metrics.took(ctx, callList, time.Now())
 	out, err := s.Store.TimersList(ctx, tenant, queue, after, limit)
 	return out, s.reject(ctx, err)

@@ -306,7 +306,7 @@ func (b *broken) TimersApply(context.Context, uuid.UUID, string, json.RawMessage
 	return b.applied, b.err
 }
 
-func (b *broken) TimerPeek(context.Context, uuid.UUID, string, string) (store.RawJSON, error) {
+func (b *broken) TimerPeek(context.Context, uuid.UUID, string, string) (json.RawMessage, error) {
 	return nil, b.err
 }
 
@@ -401,7 +401,7 @@ func TestFailedCallKeepsItsChargeOnlyIfTheOutcomeIsUnknown(t *testing.T) {
 func TestMissingResultsAreAnError(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	s := b.over(&broken{applied: store.TimersApplied{Results: store.RawJSON(`[]`), Next: time.Now()}})
+	s := b.over(&broken{applied: store.TimersApplied{Results: json.RawMessage(`[]`), Next: time.Now()}})
 	requireRejected(t, b.rejection(s, `[`+schedule(nil)+`]`), timers.CodeError, "timers_result_missing", "0 results for 1")
 	_, err := s.Cancel(t.Context(), tenant, "q", "k", "")
 	requireRejected(t, err, timers.CodeError, "timers_result_missing", "")

@@ -3,12 +3,13 @@ package webhooks
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
 
-	"github.com/go-json-experiment/json"
+	jsonv2 "github.com/go-json-experiment/json"
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/settle"
@@ -29,7 +30,7 @@ var (
 		Text: `the queue has stored messages, so a new webhook needs subscriptionMode: "all" to send them too, or "new" to leave them out`,
 	}
 
-	errNoWebhook = &entry.ResultError{Reason: entry.ErrNotFound, Result: store.RawJSON(`{"error":"Webhook not found"}`)}
+	errNoWebhook = &entry.ResultError{Reason: entry.ErrNotFound, Result: json.RawMessage(`{"error":"Webhook not found"}`)}
 )
 
 // reservedGroups stand for pops without a group, for the dead letters of timers and of queen.send, and for SQS consumers.
@@ -48,8 +49,8 @@ func (a *Admin) Enabled() bool { return a.deps.Sender.Enabled() }
 
 // PutResult is the result of Put.
 type PutResult struct {
-	Webhook store.RawJSON `json:"-"`
-	Created bool          `json:"created"`
+	Webhook json.RawMessage `json:"-"`
+	Created bool            `json:"created"`
 	// Secret is empty unless the call has given or generated it.
 	Secret string `json:"secret,omitempty"`
 	// Warning is set if the URL is new, but the retry delays could not be ended.
@@ -123,7 +124,7 @@ func (a *Admin) checkPut(group string, r *PutRequest) error {
 // tryPut merges a request with the stored webhook, and writes the result unless that webhook has changed meanwhile.
 func (a *Admin) tryPut(ctx context.Context, key store.WebhookKey, r *PutRequest) (put PutResult, status store.WebhookPutStatus, err error) {
 	// Both statements share a slot, because each wait between them makes a conflict more likely.
-	put.Webhook, err = a.deps.Gate.Slots.Run(ctx, "webhook write", entry.ErrProcedure, func(ctx context.Context) (view store.RawJSON, err error) {
+	put.Webhook, err = a.deps.Gate.Slots.Run(ctx, "webhook write", entry.ErrProcedure, func(ctx context.Context) (view json.RawMessage, err error) {
 		stored, err := a.deps.Store.WebhookDefinition(ctx, key)
 		if err != nil {
 			return nil, err
@@ -134,7 +135,7 @@ func (a *Admin) tryPut(ctx context.Context, key store.WebhookKey, r *PutRequest)
 		}
 		write.WebhookKey, put.Secret, put.Created = key, secret, stored == nil
 		var former Settings
-		put.newURL = stored != nil && json.Unmarshal(stored.Settings, &former) == nil && former.URL != r.settings.URL
+		put.newURL = stored != nil && jsonv2.Unmarshal(stored.Settings, &former) == nil && former.URL != r.settings.URL
 		status, view, err = a.deps.Store.PutWebhook(ctx, write, a.deps.Config.Webhooks.MaxPerTenant)
 		return view, err
 	})
@@ -142,7 +143,7 @@ func (a *Admin) tryPut(ctx context.Context, key store.WebhookKey, r *PutRequest)
 }
 
 // Get returns a webhook with its state.
-func (a *Admin) Get(ctx context.Context, call *entry.Call, queue, group string) (store.RawJSON, error) {
+func (a *Admin) Get(ctx context.Context, call *entry.Call, queue, group string) (json.RawMessage, error) {
 	key, err := enterWebhook(call, entry.Read, queue, group)
 	if err != nil {
 		return nil, err
@@ -150,8 +151,8 @@ func (a *Admin) Get(ctx context.Context, call *entry.Call, queue, group string) 
 	return a.view(ctx, key, seesAll(call))
 }
 
-func (a *Admin) view(ctx context.Context, key store.WebhookKey, all bool) (store.RawJSON, error) {
-	view, err := a.deps.Gate.Slots.Read(ctx, "webhook read", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
+func (a *Admin) view(ctx context.Context, key store.WebhookKey, all bool) (json.RawMessage, error) {
+	view, err := a.deps.Gate.Slots.Read(ctx, "webhook read", entry.ErrProcedure, func(ctx context.Context) (json.RawMessage, error) {
 		return a.deps.Store.GetWebhook(ctx, key, all)
 	})
 	if err == nil && view == nil {
@@ -161,12 +162,12 @@ func (a *Admin) view(ctx context.Context, key store.WebhookKey, all bool) (store
 }
 
 // List returns a page of the caller's webhooks. queue filters unless it is empty.
-func (a *Admin) List(ctx context.Context, call *entry.Call, queue string, page store.SortedPage) (store.RawJSON, error) {
+func (a *Admin) List(ctx context.Context, call *entry.Call, queue string, page store.SortedPage) (json.RawMessage, error) {
 	if err := cmp.Or(call.Enter(entry.Read), entry.CheckNames(queue, "", "")); err != nil {
 		return nil, err
 	}
-	return a.deps.Gate.Slots.Read(ctx, "webhook list", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
-		return a.deps.Store.ListWebhooks(ctx, call.Tenant, queue, page, seesAll(call))
+	return a.deps.Gate.Slots.Read(ctx, "webhook list", entry.ErrProcedure, func(ctx context.Context) (json.RawMessage, error) {
+		return a.deps.Store.ListWebhooks(ctx, call.Scope(), queue, page, seesAll(call))
 	})
 }
 
@@ -179,7 +180,7 @@ func (a *Admin) Delete(ctx context.Context, call *entry.Call, queue, group strin
 	if err != nil {
 		return false, err
 	}
-	_, err = a.deps.Gate.Slots.Run(ctx, "webhook delete", entry.ErrProcedure, func(ctx context.Context) (_ store.RawJSON, err error) {
+	_, err = a.deps.Gate.Slots.Run(ctx, "webhook delete", entry.ErrProcedure, func(ctx context.Context) (_ json.RawMessage, err error) {
 		existed, err = a.deps.Store.FindWebhookForDelete(ctx, key)
 		return nil, err
 	})

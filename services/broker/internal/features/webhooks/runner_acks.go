@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -90,7 +90,7 @@ func (r *runner) ack(ctx context.Context, items []wire.AckItem) (again []wire.Ac
 	defer call.End(ctx)
 	results, err := r.Consumer.Ack(ctx, call, wire.AckRequest{Items: items})
 	switch {
-	case store.Suspended(err):
+	case sqlcall.Suspended(err):
 		return nil, ""
 	case err != nil:
 		return items, dbcall.ErrorText(err)

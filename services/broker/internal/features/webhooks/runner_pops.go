@@ -8,7 +8,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -124,7 +124,7 @@ func (r *runner) pop(ctx, wait context.Context, size int) (*deliver.Result, erro
 
 // reportPop records the errors of a pop. An outage and a suspension are not errors of the webhook.
 func (r *runner) reportPop(ctx context.Context, popped *deliver.Result, err error) {
-	if err != nil && ctx.Err() == nil && !dbcall.Unavailable(err) && !store.Suspended(err) {
+	if err != nil && ctx.Err() == nil && !dbcall.Unavailable(err) && !sqlcall.Suspended(err) {
 		r.reportError(ctx, errorEntry{Error: "cannot pop: " + dbcall.ErrorText(err)})
 	}
 	if popped != nil && len(popped.Damaged) > 0 {

@@ -2,6 +2,7 @@ package webhooks
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"sync"
 
@@ -67,7 +68,7 @@ func (a *Admin) endpointToTest(ctx context.Context, key store.WebhookKey) (*endp
 		return nil, ErrDisabled
 	}
 	var stored *store.Webhook
-	_, err := a.deps.Gate.Slots.Read(ctx, "webhook read", entry.ErrProcedure, func(ctx context.Context) (_ store.RawJSON, err error) {
+	_, err := a.deps.Gate.Slots.Read(ctx, "webhook read", entry.ErrProcedure, func(ctx context.Context) (_ json.RawMessage, err error) {
 		stored, err = a.deps.Store.WebhookDefinition(ctx, key)
 		return nil, err
 	})

@@ -16,7 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/envelope"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -116,7 +116,7 @@ func (x *exchange) classify(err error) (sqs.Code, string) {
 		refusal   *wire.Refusal
 		malformed *wire.Error
 	)
-	noKey, lacksKey := store.MissingKey(err)
+	noKey, lacksKey := sqlcall.MissingKey(err)
 	switch {
 	case errors.As(err, &rejected):
 		return rejected.Code, rejected.Message
@@ -134,7 +134,7 @@ func (x *exchange) classify(err error) (sqs.Code, string) {
 		return requestAborted, "The request is incomplete, or its client has closed the connection."
 
 	// An outage comes before overload, because some clients take any 403 for wrong credentials.
-	case store.Suspended(err), dbcall.Unavailable(err):
+	case sqlcall.Suspended(err), dbcall.Unavailable(err):
 		return sqs.ServiceUnavailable, "Try again later: " + dbcall.Detail(err) + "."
 	case errors.As(err, &refusal) && refusal.Code == queues.CodeQueueFull:
 		return throttled, refusal.Detail
@@ -155,7 +155,7 @@ func (x *exchange) classify(err error) (sqs.Code, string) {
 
 // temporary lists the other errors after which the same request can succeed.
 var temporary = []error{
-	store.ErrLocked, envelope.ErrUnknownKey, produce.ErrUnavailable, produce.ErrMaintenance, deliver.ErrPool, admin.ErrMaintenance, entry.ErrNotStored,
+	sqlcall.ErrLocked, envelope.ErrUnknownKey, produce.ErrUnavailable, produce.ErrMaintenance, deliver.ErrPool, admin.ErrMaintenance, entry.ErrNotStored,
 }
 
 const overloadedText = "Try again later: the broker is overloaded."

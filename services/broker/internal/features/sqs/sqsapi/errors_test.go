@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -52,8 +53,8 @@ func TestErrorsOfTheBroker(t *testing.T) {
 		{errors.Join(limits.ErrOverloaded, pgdb.ErrPool), unavailable, unavailable},
 		{entry.ErrNotConnected, unavailable, unavailable},
 		{dbcall.Failed("receive", context.DeadlineExceeded), unavailable, unavailable},
-		{store.SuspendedError(store.DefaultTenant()), unavailable, unavailable},
-		{store.ErrLocked, unavailable, unavailable},
+		{sqlcall.SuspendedError(store.DefaultTenant()), unavailable, unavailable},
+		{sqlcall.ErrLocked, unavailable, unavailable},
 		{produce.ErrMaintenance, unavailable, unavailable},
 		{&entry.ForbiddenError{}, "403 AccessDenied", "403 AccessDenied"},
 		{errors.New("unexpected"), "500 InternalFailure", "500 InternalFailure"},

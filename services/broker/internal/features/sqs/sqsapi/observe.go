@@ -19,7 +19,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/meters"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // traceScope names the tracer. Spans show it, so it stays as it was released.
@@ -92,7 +92,7 @@ func (x *exchange) logFailure(f failure, err error) {
 		x.Log.LogAttrs(x.ctx, slog.LevelError, "request failed", append(x.describe(f.status), queue, logging.Err(err))...)
 	}
 	switch _, rejected := errors.AsType[*sqs.Error](err); {
-	case f.senderFault(), rejected, overloaded(err), store.Suspended(err):
+	case f.senderFault(), rejected, overloaded(err), sqlcall.Suspended(err):
 	case f.code == sqs.ServiceUnavailable:
 		x.outage.Do(line)
 	default:

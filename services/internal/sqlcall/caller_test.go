@@ -36,7 +36,7 @@ func TestCallsReturnWhatTheDatabaseSends(t *testing.T) {
 func TestACallWithoutATenantNeverReachesTheDatabase(t *testing.T) {
 	t.Parallel()
 	_, err := sqlcall.For(nil, uuid.Nil).JSON(t.Context(), "read", `SELECT '1'::json`)
-	require.ErrorIs(t, err, store.ErrNoTenant)
+	require.ErrorIs(t, err, sqlcall.ErrNoTenant)
 }
 
 // The wait for the standbys is a call of its own. Without its function, the outcome of the write stays unknown.

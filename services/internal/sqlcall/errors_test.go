@@ -1,4 +1,4 @@
-package store
+package sqlcall
 
 import (
 	"context"
@@ -39,12 +39,12 @@ func TestErrorsAreClassifiedBySQLState(t *testing.T) {
 		"a bad argument":                        {state("22023"), Permanent, false},
 		"a unique violation":                    {state("23505"), Permanent, false},
 		"a raise without a code":                {state("P0001"), Permanent, false},
-		"a rejected transaction":                {fmt.Errorf("transaction: %w", &TxRefused{Reason: TxReasonDuplicate}), Permanent, false},
+		"a rejected transaction":                {fmt.Errorf("transaction: %w", ErrRejected), Permanent, false},
 		"no free connection":                    {fmt.Errorf("push: %w", errors.Join(pgdb.ErrPool, context.DeadlineExceeded)), Transient, false},
 		"no connection to a server starting up": {errors.Join(pgdb.ErrPool, &pgconn.PgError{Code: "57P03"}), Transient, false},
 		"a passed deadline":                     {fmt.Errorf("push: %w", context.DeadlineExceeded), Transient, true},
 		"a broken connection":                   {fmt.Errorf("push: %w", io.ErrUnexpectedEOF), Transient, true},
-		"an unreadable result":                  {fmt.Errorf("push: %w: %w", errUnreadable, io.ErrUnexpectedEOF), Permanent, true},
+		"an unreadable result":                  {fmt.Errorf("push: %w: %w", ErrUnreadable, io.ErrUnexpectedEOF), Permanent, true},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

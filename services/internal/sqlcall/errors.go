@@ -1,4 +1,4 @@
-package store
+package sqlcall
 
 import (
 	"errors"
@@ -29,7 +29,7 @@ const (
 func Classify(err error) Class {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) {
-		if err == nil || errors.Is(err, errUnreadable) || isRejected(err) {
+		if err == nil || errors.Is(err, ErrUnreadable) || isRejected(err) {
 			return Permanent
 		}
 		return Transient
@@ -70,11 +70,10 @@ func Ambiguous(err error) bool {
 	return true
 }
 
-// isRejected reports whether a call did nothing because its request was invalid.
-func isRejected(err error) bool {
-	var rejected *TxRefused
-	return errors.As(err, &rejected) || errors.Is(err, ErrNoTenant)
-}
+// ErrRejected matches an error that says that a call did nothing because its request was invalid.
+var ErrRejected = errors.New("rejected")
+
+func isRejected(err error) bool { return errors.Is(err, ErrRejected) || errors.Is(err, ErrNoTenant) }
 
 func class(pg *pgconn.PgError) string {
 	if len(pg.Code) < 2 {
@@ -83,11 +82,11 @@ func class(pg *pgconn.PgError) string {
 	return strings.ToUpper(pg.Code[:2])
 }
 
-// errUnreadable marks a procedure result that could not be decoded.
-var errUnreadable = errors.New("unreadable result")
+// ErrUnreadable marks a procedure result that could not be decoded.
+var ErrUnreadable = errors.New("unreadable result")
 
 // Unreadable reports whether a call succeeded but its result could not be decoded.
-func Unreadable(err error) bool { return errors.Is(err, errUnreadable) }
+func Unreadable(err error) bool { return errors.Is(err, ErrUnreadable) }
 
 // Locked reports whether a call timed out waiting for a row lock (lock_not_available).
 func Locked(err error) bool {
