@@ -112,7 +112,7 @@ BEGIN
         WHERE m.service = 'broker' AND m.captured_at >= v_window.r_from AND m.captured_at <= v_window.r_to
         GROUP BY bucket
     ) AS g;
-    -- The dashboard of the original Queen reads some of the values under other names.
+    -- The original Queen's clients know some of the values under other names.
     SELECT COALESCE(jsonb_agg(p.point || g.gauges || jsonb_build_object(
                'ingested', p.point -> 'pushMessages', 'ingestedPerSecond', p.point -> 'pushPerSecond',
                'processed', p.point -> 'ackMessages', 'processedPerSecond', p.point -> 'ackPerSecond',

@@ -41,19 +41,15 @@ type Maintenance struct {
 	Pop  bool `json:"pop_maintenance_mode"`
 }
 
-// SharedState is the response of GET /api/v1/system/shared-state. It also stands in for MeshStats
-// on a broker without a mesh.
+// SharedState stands in for MeshStats on a broker without a mesh.
 type SharedState struct {
 	Enabled bool   `json:"enabled"`
 	Reason  string `json:"reason"`
 	Maintenance
 }
 
-// The reasons of SharedState.
-const (
-	ReasonNoPeers    = "no_peers"
-	ReasonSingleNode = "single_node_segments_broker"
-)
+// ReasonNoPeers is the reason of a SharedState.
+const ReasonNoPeers = "no_peers"
 
 // MeshPeer is one address of a configured peer.
 type MeshPeer struct {
@@ -64,7 +60,7 @@ type MeshPeer struct {
 	ResolvedIP string `json:"resolved_ip"`
 }
 
-// MeshStats is the response of GET /internal/api/shared-state/stats and its alias.
+// MeshStats is the response of GET /internal/api/shared-state/stats.
 type MeshStats struct {
 	ServerID           string     `json:"server_id"`
 	Transport          string     `json:"transport"`

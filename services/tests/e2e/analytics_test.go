@@ -141,7 +141,7 @@ func workerPoint() []string {
 	return []string{
 		"timestamp", "pushMessages", "popMessages", "ackMessages", "pushRequests", "popRequests", "ackRequests", "ackSuccess", "ackFailed", "dlqCount",
 		"dbErrors", "pushPerSecond", "popPerSecond", "ackPerSecond", "avgEventLoopLagMs", "maxEventLoopLagMs", "avgLagMs", "maxLagMs", "lagCount",
-		"dbConnections", "avgFreeSlots", "minFreeSlots", "jobsDone", "avgJobQueueSize", "maxJobQueueSize", "backoffSize",
+		"dbConnections", "avgFreeSlots", "minFreeSlots", "jobsDone",
 	}
 }
 
@@ -221,9 +221,7 @@ func checkProcesses(t *testing.T, b *harness.Broker, q string) {
 	sample := replica["timeSeries"].([]any)[0].(object)
 	requireMillisecond(t, sample["timestamp"])
 	metrics := sample["metrics"].(object)
-	requireKeys(t, metrics, "cpu", "memory", "database", "uptime_seconds", "forwarding", "threadpool", "shared_state")
-	require.Nil(t, metrics["threadpool"])
-	require.Equal(t, false, metrics["shared_state"].(object)["enabled"])
+	requireKeys(t, metrics, "cpu", "memory", "database", "uptime_seconds", "forwarding")
 	for _, leaf := range [][2]string{
 		{"cpu", "user_us"}, {"cpu", "system_us"}, {"memory", "rss_bytes"}, {"database", "pool_size"}, {"database", "pool_idle"}, {"database", "pool_active"},
 	} {

@@ -72,8 +72,8 @@ func attemptsWithoutTenant() []attempt {
 	}
 	for _, path := range strings.Fields(`/health /status /metrics /openapi.yaml /auth/me /auth/login /api/v1/status /api/v1/status/buffers
 		/api/v1/analytics/system-metrics /api/v1/analytics/worker-metrics /api/v1/analytics/postgres-stats /api/v1/system/maintenance
-		/api/v1/system/maintenance/pop /api/v1/system/ephemeral /api/v1/system/kv-timers /api/v1/system/shared-state
-		/internal/api/shared-state/stats /internal/api/inter-instance/stats /api/v1/findings /api/v1/system/tenants /api/v1/system/tenants/{tenant}`) {
+		/api/v1/system/maintenance/pop /api/v1/system/ephemeral /api/v1/system/kv-timers
+		/internal/api/shared-state/stats /api/v1/findings /api/v1/system/tenants /api/v1/system/tenants/{tenant}`) {
 		all = append(all, attempt{route: "GET " + path})
 	}
 	return all

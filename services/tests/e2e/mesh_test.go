@@ -119,7 +119,7 @@ func TestMeshStatistics(t *testing.T) {
 	for i, b := range m.brokers {
 		var s map[string]any
 		harness.Eventually(t, time.Minute, "hints are counted", func() bool {
-			s = b.Get(t, "/internal/api/inter-instance/stats").Object(t)
+			s = b.Get(t, statsPath).Object(t)
 			return s[[]string{"messages_sent", "messages_received"}[i]].(float64) > 0
 		})
 		requireKeys(t, s, "server_id", "transport", "port", "peer_count", "peers", "servers_alive", "servers_dead", "eph_members",
@@ -141,8 +141,6 @@ func TestMeshStatistics(t *testing.T) {
 	alone := harness.StartOne(t)
 	require.Equal(t, `{"enabled":false,"reason":"no_peers","maintenance_mode":false,"pop_maintenance_mode":false}`,
 		string(alone.Get(t, statsPath).Body))
-	require.Equal(t, `{"enabled":false,"reason":"single_node_segments_broker","maintenance_mode":false,"pop_maintenance_mode":false}`,
-		string(alone.Get(t, "/api/v1/system/shared-state").Body))
 }
 
 // stuck is how long a message may stay undelivered while a pop waits for it: the fallback poll

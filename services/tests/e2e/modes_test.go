@@ -15,10 +15,9 @@ import (
 const (
 	maintenancePath    = "/api/v1/system/maintenance"
 	popMaintenancePath = maintenancePath + "/pop"
-	sharedStatePath    = "/api/v1/system/shared-state"
 	buffersPath        = "/api/v1/status/buffers"
 
-	noFiles = `"failedFiles":{"count":0,"totalBytes":0,"totalMB":0,"failoverCount":0,"qos0Count":0}`
+	noFiles = `"failedFiles":{"count":0,"totalBytes":0,"totalMB":0,"failoverCount":0}`
 )
 
 // switchMode turns a mode on or off and requires the given response.
@@ -57,12 +56,8 @@ func requireModes(t *testing.T, b *harness.Broker, push, pop bool) {
 	t.Helper()
 	require.JSONEq(t, fmt.Sprintf(`{"maintenanceMode":%t,"popMaintenanceMode":%t,"bufferedMessages":0,"bufferHealthy":true,`+
 		`"bufferStats":{"pendingCount":0,"failedCount":0,"dbHealthy":true,%s}}`, push, pop, noFiles), string(b.Get(t, maintenancePath).Body))
-	require.JSONEq(t, fmt.Sprintf(`{"enabled":false,"reason":"single_node_segments_broker","maintenance_mode":%t,"pop_maintenance_mode":%t}`, push, pop),
-		string(b.Get(t, sharedStatePath).Body))
-	for _, path := range []string{statsPath, "/internal/api/inter-instance/stats"} {
-		stats := b.Get(t, path).Object(t)
-		require.Equal(t, []any{push, pop}, []any{stats["maintenance_mode"], stats["pop_maintenance_mode"]})
-	}
+	stats := b.Get(t, statsPath).Object(t)
+	require.Equal(t, []any{push, pop}, []any{stats["maintenance_mode"], stats["pop_maintenance_mode"]})
 	text := map[bool]string{
 		true:  "Pop maintenance mode is ON. All POP operations return empty arrays.",
 		false: "Pop maintenance mode is OFF. Normal operation.",
@@ -205,7 +200,7 @@ func TestModesReachEveryBroker(t *testing.T) {
 	for _, b := range []*harness.Broker{m.brokers[1], outsider} {
 		began := time.Now()
 		harness.Eventually(t, 20*time.Second, "the modes arrive", func() bool {
-			state := b.Get(t, sharedStatePath).Object(t)
+			state := b.Get(t, statsPath).Object(t)
 			return state["maintenance_mode"] == true && state["pop_maintenance_mode"] == true
 		})
 		seen[b] = time.Since(began)
@@ -217,7 +212,7 @@ func TestModesReachEveryBroker(t *testing.T) {
 	popsFree(t, outsider)
 	pushesFree(t, outsider)
 	harness.Eventually(t, 20*time.Second, "the modes end", func() bool {
-		state := m.brokers[0].Get(t, sharedStatePath).Object(t)
+		state := m.brokers[0].Get(t, statsPath).Object(t)
 		return state["maintenance_mode"] == false && state["pop_maintenance_mode"] == false
 	})
 }
@@ -226,10 +221,10 @@ func TestModesWithoutTheDatabase(t *testing.T) {
 	t.Parallel()
 	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: []string{shortStatements}})
 	b := s.Broker
-	require.JSONEq(t, `{"pending":0,"failed":0,"dbHealthy":true,"worker":0}`, string(b.Get(t, buffersPath).Body))
+	require.JSONEq(t, `{"pending":0,"failed":0,"dbHealthy":true}`, string(b.Get(t, buffersPath).Body))
 	require.Equal(t, http.StatusOK, b.Post(t, maintenancePath, `{"enabled":true}`).Status)
 	s.Proxy.Cut()
-	require.JSONEq(t, `{"pending":0,"failed":0,"dbHealthy":false,"worker":0}`, string(b.Get(t, buffersPath).Body))
+	require.JSONEq(t, `{"pending":0,"failed":0,"dbHealthy":false}`, string(b.Get(t, buffersPath).Body))
 	a := b.Get(t, "/health")
 	require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
 	require.Equal(t, http.StatusOK, b.Get(t, "/status").Status)
@@ -262,9 +257,9 @@ func TestHealthAndStatus(t *testing.T) {
 	body := health.Object(t)
 	require.NotEmpty(t, body["version"])
 	delete(body, "version")
-	require.Equal(t, map[string]any{"status": "healthy", "database": "connected", "engine": "segments-rust"}, body)
-	require.JSONEq(t, `{"status":"ok","engine":"segments-rust"}`, string(b.Get(t, "/status").Body))
-	require.JSONEq(t, `{"pending":0,"failed":0,"dbHealthy":true,"worker":0}`, string(b.Get(t, buffersPath).Body))
+	require.Equal(t, map[string]any{"status": "healthy", "database": "connected"}, body)
+	require.JSONEq(t, `{"status":"ok"}`, string(b.Get(t, "/status").Body))
+	require.JSONEq(t, `{"pending":0,"failed":0,"dbHealthy":true}`, string(b.Get(t, buffersPath).Body))
 }
 
 func TestCountersAsJSON(t *testing.T) {
@@ -282,30 +277,14 @@ func TestCountersAsJSON(t *testing.T) {
 	require.Positive(t, at(after, "memory", "rss"))
 	require.Positive(t, at(after, "database", "poolSize"))
 	require.LessOrEqual(t, at(after, "database", "idleConnections"), at(after, "database", "poolSize"))
-	for part, leaves := range map[string][]string{
-		"requests": {"rate"}, "messages": {"rate"}, "database": {"waitingRequests"}, "cpu": {"user", "system"},
-		"memory": {"heapTotal", "heapUsed", "external", "arrayBuffers"},
-	} {
-		for _, leaf := range leaves {
-			require.Zero(t, at(after, part, leaf), "%s.%s", part, leaf)
-		}
-	}
 }
 
 func TestIdentity(t *testing.T) {
 	t.Parallel()
 	b, _ := shared(t)
 	me := b.Get(t, "/auth/me").Object(t)
-	requireKeys(t, me, "authenticated", "subject", "roles", "tenant", "expiresAt", "readsInstallation",
-		"user_id", "email", "clusters", "acting_cluster", "act_cluster_header", "is_operator", "operator_enabled", "operator_live", "standalone")
-	require.Len(t, me["clusters"], 1)
-	cluster := me["clusters"].([]any)[0].(map[string]any)
-	requireKeys(t, cluster, "id", "slug", "tenant_slug", "cell_slug", "status", "role")
-	require.Equal(t, []any{"local", "active", "admin"}, []any{cluster["slug"], cluster["status"], cluster["role"]})
-	require.Equal(t, map[string]any{"id": cluster["id"], "slug": "local"}, me["acting_cluster"])
-	for _, flag := range []string{"is_operator", "operator_enabled", "operator_live", "standalone"} {
-		require.Equal(t, flag == "standalone" || harness.Tenant() == harness.DefaultTenant, me[flag], flag)
-	}
+	requireKeys(t, me, "authenticated", "subject", "roles", "tenant", "expiresAt", "readsInstallation", "is_operator")
+	require.Equal(t, harness.Tenant() == harness.DefaultTenant, me["is_operator"])
 	require.Equal(t, me, b.Get(t, "/auth/me").Object(t), "it stays the same")
 
 	login := b.Get(t, "/auth/login?next=%2F")

@@ -111,7 +111,7 @@ BEGIN
                'avgEventLoopLagMs', p.r_avg_loop_ms, 'maxEventLoopLagMs', p.r_max_loop_ms,
                'avgLagMs', p.avg_lag, 'maxLagMs', p.max_lag, 'lagCount', p.pop_messages,
                'dbConnections', p.r_connections, 'avgFreeSlots', p.r_avg_free, 'minFreeSlots', p.r_min_free,
-               'jobsDone', p.push_requests, 'avgJobQueueSize', 0, 'maxJobQueueSize', 0, 'backoffSize', 0
+               'jobsDone', p.push_requests
            ) ORDER BY p.bucket), '[]')
     INTO v_points
     FROM points AS p;
@@ -205,9 +205,7 @@ AS $$
 $$;
 
 -- Returns the process metrics over time, by host name. The optional filter keys are from, to,
--- hostname and workerId. threadpool and shared_state exist for compatibility and are null or 0,
--- because there is no thread pool and no shared state. A point has forwarding only if its process
--- reported it, so the responses of older brokers do not change while only they run.
+-- hostname and workerId. A point has forwarding only if its process reported it.
 CREATE OR REPLACE FUNCTION queen.get_system_metrics_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -266,10 +264,7 @@ BEGIN
                        'pool_size', queen.gauge_figures_v1(g.size_avg, g.size_min, g.size_max, g.last #> '{database,pool_size}'),
                        'pool_idle', queen.gauge_figures_v1(g.idle_avg, g.idle_min, g.idle_max, g.last #> '{database,pool_idle}'),
                        'pool_active', queen.gauge_figures_v1(g.active_avg, g.active_min, g.active_max, g.last #> '{database,pool_active}')),
-                   'uptime_seconds', queen.gauge_figures_v1(g.uptime_avg, g.uptime_min, g.uptime_max, g.last -> 'uptime_seconds'),
-                   'threadpool', NULL,
-                   'shared_state', '{"enabled": false, "queue_config_cache": {"size": 0, "hits": 0, "misses": 0},
-                       "transport": {"sent": 0, "received": 0, "dropped": 0}}'::JSONB)
+                   'uptime_seconds', queen.gauge_figures_v1(g.uptime_avg, g.uptime_min, g.uptime_max, g.last -> 'uptime_seconds'))
                || CASE WHEN g.local_avg IS NULL THEN '{}' ELSE jsonb_build_object('forwarding', jsonb_build_object(
                    'forwarded_per_second', queen.gauge_figures_v1(g.forwarded_avg, g.forwarded_min, g.forwarded_max, g.last #> '{forwarding,forwarded_per_second}'),
                    'local_per_second', queen.gauge_figures_v1(g.local_avg, g.local_min, g.local_max, g.last #> '{forwarding,local_per_second}'),

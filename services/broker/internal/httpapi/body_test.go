@@ -210,7 +210,7 @@ func TestInflightBytesAreBoundedAndOverloadIsRetryable(t *testing.T) {
 				}
 			})
 			<-entered
-			b.want("GET", "/status", "", http.StatusOK, `{"status":"ok","engine":"segments-rust"}`)
+			b.want("GET", "/status", "", http.StatusOK, `{"status":"ok"}`)
 			close(leave)
 			held.Wait()
 			// The budget is released shortly after the response.

@@ -17,28 +17,7 @@ func (a *API) addAuthRoutes() {
 	a.Add(http.MethodPost, "/auth/logout", entry.ReadPublic, a.logout)
 }
 
-// localName is the name of the only cluster and cell, and of the only user of a broker without
-// authentication.
-const localName = "local"
-
-// headerActCluster is the header with which a dashboard behind a proxy selects a cluster.
-const headerActCluster = "x-queen-act-cluster"
-
-type cluster struct {
-	ID         string `json:"id"`
-	Slug       string `json:"slug"`
-	TenantSlug string `json:"tenant_slug"`
-	CellSlug   string `json:"cell_slug"`
-	Status     string `json:"status"`
-	Role       string `json:"role"`
-}
-
-type actingCluster struct {
-	ID   string `json:"id"`
-	Slug string `json:"slug"`
-}
-
-// identity describes a caller. The members from UserID on are those that the original dashboard reads.
+// identity describes a caller.
 type identity struct {
 	Authenticated bool     `json:"authenticated"`
 	Subject       *string  `json:"subject"`
@@ -48,16 +27,8 @@ type identity struct {
 	Queues        []string `json:"queues,omitzero"` // nil for all
 	// ReadsInstallation reports whether the caller may use the read-only routes that cover all tenants.
 	ReadsInstallation bool `json:"readsInstallation"`
-
-	UserID           string        `json:"user_id"`
-	Email            string        `json:"email"`
-	Clusters         []cluster     `json:"clusters"`
-	ActingCluster    actingCluster `json:"acting_cluster"`
-	ActClusterHeader string        `json:"act_cluster_header"`
-	IsOperator       bool          `json:"is_operator"`
-	OperatorEnabled  bool          `json:"operator_enabled"`
-	OperatorLive     bool          `json:"operator_live"`
-	Standalone       bool          `json:"standalone"`
+	// IsOperator reports whether it may also use the other routes that cover all tenants.
+	IsOperator bool `json:"is_operator"`
 }
 
 // me handles GET /auth/me. The route is public because a token without a role may use it too.
@@ -70,21 +41,10 @@ func (a *API) me(c *Exchange) error {
 	if err != nil {
 		return err
 	}
-	tenant, operator := caller.Tenant.String(), a.Gate.Authorize(caller, entry.Operate) == nil
 	id := identity{
-		Authenticated: a.Auth.Enabled(), Roles: caller.Roles.Names(), Tenant: tenant, Queues: caller.Queues.Entries(),
+		Authenticated: a.Auth.Enabled(), Roles: caller.Roles.Names(), Tenant: caller.Tenant.String(), Queues: caller.Queues.Entries(),
 		ReadsInstallation: a.Gate.Authorize(caller, entry.ReadStatistics) == nil,
-
-		UserID: localName, Email: localName + "@localhost",
-		Clusters:      []cluster{{ID: tenant, Slug: localName, TenantSlug: localName, CellSlug: localName, Status: "active"}},
-		ActingCluster: actingCluster{tenant, localName}, ActClusterHeader: headerActCluster,
-		IsOperator: operator, OperatorEnabled: operator, OperatorLive: operator, Standalone: true,
-	}
-	if id.Authenticated {
-		id.UserID, id.Email = caller.Subject, ""
-	}
-	if len(id.Roles) > 0 {
-		id.Clusters[0].Role = id.Roles[0]
+		IsOperator:        a.Gate.Authorize(caller, entry.Operate) == nil,
 	}
 	if caller.Subject != "" {
 		id.Subject = &caller.Subject

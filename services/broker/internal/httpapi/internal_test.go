@@ -21,12 +21,7 @@ func TestNotifyIsForwarded(t *testing.T) {
 	require.Len(t, b.changed, 2)
 }
 
-func TestMeshStatsAndItsAlias(t *testing.T) {
+func TestMeshStats(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	for _, path := range []string{"/internal/api/shared-state/stats", "/internal/api/inter-instance/stats"} {
-		b.want("GET", path, "", http.StatusOK, `{"some":"stats"}`)
-	}
-	b.want("GET", "/api/v1/system/shared-state", "", http.StatusOK,
-		`{"enabled":false,"reason":"single_node_segments_broker","maintenance_mode":false,"pop_maintenance_mode":false}`)
+	setup(t).want("GET", "/internal/api/shared-state/stats", "", http.StatusOK, `{"some":"stats"}`)
 }

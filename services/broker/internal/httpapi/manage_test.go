@@ -123,15 +123,15 @@ func TestHealthPingsTheDatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.want("GET", "/health", "", http.StatusOK,
-		`{"status":"healthy","database":"connected","engine":"segments-rust","version":"1.2.3"}`)
+		`{"status":"healthy","database":"connected","version":"1.2.3"}`)
 	b.ping = func(ctx context.Context) error {
 		_, bounded := ctx.Deadline()
 		require.True(t, bounded)
 		return errors.New("gone")
 	}
 	b.want("GET", "/health", "", http.StatusServiceUnavailable,
-		`{"status":"unhealthy","database":"disconnected","engine":"segments-rust","version":"1.2.3"}`)
-	b.want("GET", "/status", "", http.StatusOK, `{"status":"ok","engine":"segments-rust"}`)
+		`{"status":"unhealthy","database":"disconnected","version":"1.2.3"}`)
+	b.want("GET", "/status", "", http.StatusOK, `{"status":"ok"}`)
 }
 
 func TestCountersCountRequestsAndMessages(t *testing.T) {
@@ -140,9 +140,8 @@ func TestCountersCountRequestsAndMessages(t *testing.T) {
 	b.call("POST", "/api/v1/push", `{"items":[{"queue":"q","payload":1},{"queue":"q","payload":2}]}`)
 	res, body := b.call("GET", "/metrics", "")
 	require.Equal(t, http.StatusOK, res.StatusCode)
-	require.Regexp(t, `^\{"uptime":\d{1,2},"requests":\{"total":2,"rate":0\},"messages":\{"total":2,"rate":0\},`+
-		`"database":\{"poolSize":7,"idleConnections":3,"waitingRequests":0\},`+
-		`"memory":\{"rss":[1-9]\d{5,},"heapTotal":0,"heapUsed":0,"external":0,"arrayBuffers":0\},"cpu":\{"user":0,"system":0\}\}$`, body)
+	require.Regexp(t, `^\{"uptime":\d{1,2},"requests":\{"total":2\},"messages":\{"total":2\},`+
+		`"database":\{"poolSize":7,"idleConnections":3\},"memory":\{"rss":[1-9]\d{5,}\}\}$`, body)
 }
 
 func TestRequestMetricsHaveBoundedLabels(t *testing.T) {

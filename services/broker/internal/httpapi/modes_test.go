@@ -16,7 +16,7 @@ import (
 
 const (
 	maintenancePath = "/api/v1/system/maintenance"
-	noFiles         = `"failedFiles":{"count":0,"totalBytes":0,"totalMB":0,"failoverCount":0,"qos0Count":0}`
+	noFiles         = `"failedFiles":{"count":0,"totalBytes":0,"totalMB":0,"failoverCount":0}`
 )
 
 func TestMaintenanceOfPushes(t *testing.T) {
@@ -27,8 +27,6 @@ func TestMaintenanceOfPushes(t *testing.T) {
 	b.want("POST", maintenancePath, `{"enabled":true}`, http.StatusOK, `{"maintenanceMode":true,"bufferedMessages":0,"bufferHealthy":true,`+
 		`"message":"Maintenance mode ENABLED. All PUSHes routing to file buffer."}`)
 	require.True(t, b.modes.push.Load())
-	b.want("GET", "/api/v1/system/shared-state", "", http.StatusOK,
-		`{"enabled":false,"reason":"single_node_segments_broker","maintenance_mode":true,"pop_maintenance_mode":false}`)
 	b.want("POST", maintenancePath, `{"enabled":false}`, http.StatusOK, `{"maintenanceMode":false,"bufferedMessages":0,"bufferHealthy":true,`+
 		`"message":"Maintenance mode DISABLED. Background processor will drain buffer to DB."}`)
 	require.False(t, b.modes.push.Load())
@@ -78,9 +76,9 @@ func TestModesAreReportedWithoutTheDatabase(t *testing.T) {
 func TestBuffersReportDatabaseHealth(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.want("GET", "/api/v1/status/buffers", "", http.StatusOK, `{"pending":0,"failed":0,"dbHealthy":true,"worker":0}`)
+	b.want("GET", "/api/v1/status/buffers", "", http.StatusOK, `{"pending":0,"failed":0,"dbHealthy":true}`)
 	b.ping = func(context.Context) error { return errors.New("down") }
-	b.want("GET", "/api/v1/status/buffers", "", http.StatusOK, `{"pending":0,"failed":0,"dbHealthy":false,"worker":0}`)
+	b.want("GET", "/api/v1/status/buffers", "", http.StatusOK, `{"pending":0,"failed":0,"dbHealthy":false}`)
 }
 
 // During maintenance the parameters of a pop are not validated.
@@ -123,10 +121,7 @@ func TestIdentityWithoutAuthentication(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.want("GET", "/auth/me", "", http.StatusOK, `{"authenticated":false,"subject":null,"roles":["admin"],`+
-		`"tenant":"00000000-0000-0000-0000-000000000001","expiresAt":null,"readsInstallation":true,"user_id":"local","email":"local@localhost",`+
-		`"clusters":[{"id":"00000000-0000-0000-0000-000000000001","slug":"local","tenant_slug":"local","cell_slug":"local","status":"active","role":"admin"}],`+
-		`"acting_cluster":{"id":"00000000-0000-0000-0000-000000000001","slug":"local"},"act_cluster_header":"x-queen-act-cluster",`+
-		`"is_operator":true,"operator_enabled":true,"operator_live":true,"standalone":true}`)
+		`"tenant":"00000000-0000-0000-0000-000000000001","expiresAt":null,"readsInstallation":true,"is_operator":true}`)
 	b.want("POST", "/auth/logout", "", http.StatusOK, `{"success":true}`)
 	res, body := b.call("GET", "/auth/login?next=%2Fqueues", "")
 	require.Equal(t, http.StatusOK, res.StatusCode)

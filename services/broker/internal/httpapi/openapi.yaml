@@ -2688,9 +2688,8 @@ paths:
       description: |
         With a queue or a label, the points count only the matching messages.
 
-        It has the fields that the original Queen's dashboard reads, with these differences. `queues` is an object of counts, series run oldest
-        first, and `messages.failed` is null. `avgEventLoopLagMs` and `maxEventLoopLagMs` are the latency of Go's scheduler, and `avgJobQueueSize`,
-        `maxJobQueueSize` and `backoffSize` are 0. Empty pops count as requests, and deliveries with `autoAck` as acknowledged.
+        Series run oldest first, and `messages.failed` is null. `avgEventLoopLagMs` and `maxEventLoopLagMs` are the latency of Go's scheduler.
+        Empty pops count as requests, and deliveries with `autoAck` as acknowledged.
       tags: [figures]
       x-queen-access: read-only
       parameters:
@@ -4449,24 +4448,6 @@ paths:
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/SwitchNotStored'}
 
-  /api/v1/system/shared-state:
-    get:
-      operationId: getSharedState
-      summary: Show the shared state of brokers
-      description: Constant except for the two flags, because brokers share nothing but the database.
-      tags: [system]
-      x-queen-access: admin
-      responses:
-        "200":
-          description: The state.
-          content:
-            application/json:
-              schema: {$ref: '#/components/schemas/SharedState'}
-        "401": {$ref: '#/components/responses/Unauthenticated'}
-        "403": {$ref: '#/components/responses/Forbidden'}
-        "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/NotAdmitted'}
-
   /api/v1/status/buffers:
     get:
       operationId: getBuffers
@@ -4591,19 +4572,6 @@ paths:
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/NotAdmitted'}
 
-  /internal/api/inter-instance/stats:
-    get:
-      operationId: getMeshStatsByOldName
-      summary: Show mesh statistics (alias)
-      tags: [internal]
-      x-queen-access: admin
-      responses:
-        "200": {$ref: '#/components/responses/MeshStats'}
-        "401": {$ref: '#/components/responses/Unauthenticated'}
-        "403": {$ref: '#/components/responses/Forbidden'}
-        "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/NotAdmitted'}
-
   /api/v1/findings:
     get:
       operationId: getFindings
@@ -4706,10 +4674,9 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [status, engine]
+                required: [status]
                 properties:
                   status: {const: ok}
-                  engine: {const: segments-rust}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "503": {$ref: '#/components/responses/NotAdmitted'}
@@ -4718,7 +4685,7 @@ paths:
     get:
       operationId: counters
       summary: Show a few counters as JSON
-      description: Totals since the start of the process. Fields that are always 0 are there for existing readers. The default of `JWT_SKIP_PATHS` opens this route.
+      description: Totals since the start of the process. The default of `JWT_SKIP_PATHS` opens this route.
       tags: [operations]
       x-queen-access: read-only
       responses:
@@ -6752,7 +6719,7 @@ components:
       allOf:
         - {$ref: '#/components/schemas/WorkerSums'}
         - type: object
-          required: [timestamp, pushPerSecond, popPerSecond, ackPerSecond, avgEventLoopLagMs, maxEventLoopLagMs, avgLagMs, maxLagMs, lagCount, dbConnections, avgFreeSlots, minFreeSlots, jobsDone, avgJobQueueSize, maxJobQueueSize, backoffSize]
+          required: [timestamp, pushPerSecond, popPerSecond, ackPerSecond, avgEventLoopLagMs, maxEventLoopLagMs, avgLagMs, maxLagMs, lagCount, dbConnections, avgFreeSlots, minFreeSlots, jobsDone]
           properties:
             timestamp: {type: string, format: date-time}
             pushPerSecond: {type: number, minimum: 0}
@@ -6767,9 +6734,6 @@ components:
             avgFreeSlots: {type: [number, "null"], minimum: 0}
             minFreeSlots: {type: [number, "null"], minimum: 0}
             jobsDone: {type: integer, minimum: 0}
-            avgJobQueueSize: {const: 0}
-            maxJobQueueSize: {const: 0}
-            backoffSize: {const: 0}
     StatusPoint:
       allOf:
         - {$ref: '#/components/schemas/WorkerPoint'}
@@ -6966,7 +6930,7 @@ components:
               metrics: {$ref: '#/components/schemas/SystemMetrics'}
     SystemMetrics:
       type: object
-      required: [cpu, memory, database, uptime_seconds, threadpool, shared_state]
+      required: [cpu, memory, database, uptime_seconds]
       properties:
         cpu:
           type: object
@@ -6999,26 +6963,6 @@ components:
             forwarded_per_second: {$ref: '#/components/schemas/GaugeFigures'}
             local_per_second: {$ref: '#/components/schemas/GaugeFigures'}
             received_per_second: {$ref: '#/components/schemas/GaugeFigures'}
-        threadpool: {type: "null"}
-        shared_state:
-          type: object
-          required: [enabled, queue_config_cache, transport]
-          properties:
-            enabled: {const: false}
-            queue_config_cache:
-              type: object
-              required: [size, hits, misses]
-              properties:
-                size: {const: 0}
-                hits: {const: 0}
-                misses: {const: 0}
-            transport:
-              type: object
-              required: [sent, received, dropped]
-              properties:
-                sent: {const: 0}
-                received: {const: 0}
-                dropped: {const: 0}
     GaugeFigures:
       type: object
       required: [avg, min, max, last]
@@ -8458,13 +8402,12 @@ components:
             dbHealthy: {type: boolean}
             failedFiles:
               type: object
-              required: [count, totalBytes, totalMB, failoverCount, qos0Count]
+              required: [count, totalBytes, totalMB, failoverCount]
               properties:
                 count: {type: integer, minimum: 0}
                 totalBytes: {type: integer, minimum: 0}
                 totalMB: {type: number, minimum: 0}
                 failoverCount: {type: integer, minimum: 0}
-                qos0Count: {const: 0}
     MaintenanceSet:
       type: object
       required: [maintenanceMode, bufferedMessages, bufferHealthy, message]
@@ -8481,16 +8424,15 @@ components:
         message: {type: string}
     Buffers:
       type: object
-      required: [pending, failed, dbHealthy, worker]
+      required: [pending, failed, dbHealthy]
       properties:
         pending: {type: integer, minimum: 0}
         suspended: {type: integer, minimum: 1, description: How many of the pending messages wait for suspended tenants. It is absent if none do.}
         failed: {type: integer, minimum: 0}
         dbHealthy: {type: boolean}
-        worker: {const: 0}
     Identity:
       type: object
-      required: [authenticated, subject, roles, tenant, expiresAt, readsInstallation, user_id, email, clusters, acting_cluster, act_cluster_header, is_operator, operator_enabled, operator_live, standalone]
+      required: [authenticated, subject, roles, tenant, expiresAt, readsInstallation, is_operator]
       properties:
         authenticated: {type: boolean, description: False if authentication is off.}
         subject: {type: [string, "null"], description: The token's `sub`.}
@@ -8499,37 +8441,13 @@ components:
         expiresAt: {type: [string, "null"], description: When the token expires.}
         queues: {type: array, items: {type: string}, description: 'The names and prefixes of the queues to which the token is limited. It is absent if the token has all.'}
         readsInstallation: {type: boolean, description: 'Whether the caller may read the routes that cover all tenants, such as `/api/v1/status`.'}
-        user_id: {type: string}
-        email: {type: string}
-        clusters:
-          type: array
-          items:
-            type: object
-            required: [id, slug, tenant_slug, cell_slug, status, role]
-            properties:
-              id: {type: string}
-              slug: {type: string}
-              tenant_slug: {type: string}
-              cell_slug: {type: string}
-              status: {const: active}
-              role: {type: string, enum: [admin, read-write, read-only, write-only, ""], description: The first of `roles`.}
-        acting_cluster:
-          type: object
-          required: [id, slug]
-          properties:
-            id: {type: string}
-            slug: {type: string}
-        act_cluster_header: {type: string}
-        is_operator: {type: boolean}
-        operator_enabled: {type: boolean}
-        operator_live: {type: boolean}
-        standalone: {type: boolean}
+        is_operator: {type: boolean, description: 'Whether the caller may also use the other routes that cover all tenants, such as the maintenance modes.'}
     SharedState:
       type: object
       required: [enabled, reason, maintenance_mode, pop_maintenance_mode]
       properties:
         enabled: {const: false}
-        reason: {type: string, enum: [no_peers, single_node_segments_broker]}
+        reason: {type: string, enum: [no_peers]}
         maintenance_mode: {type: boolean}
         pop_maintenance_mode: {type: boolean}
     MeshStats:
@@ -8567,19 +8485,17 @@ components:
 
     Healthy:
       type: object
-      required: [status, database, engine, version]
+      required: [status, database, version]
       properties:
         status: {const: healthy}
         database: {const: connected}
-        engine: {const: segments-rust}
         version: {type: string}
     Unhealthy:
       type: object
-      required: [status, database, engine, version]
+      required: [status, database, version]
       properties:
         status: {const: unhealthy}
         database: {enum: [disconnected, waiting for a synchronous standby]}
-        engine: {const: segments-rust}
         version: {type: string}
     Findings:
       type: object
@@ -8622,36 +8538,24 @@ components:
         partition: {type: string, description: Set if the finding concerns exactly one partition.}
     Counters:
       type: object
-      required: [uptime, requests, messages, database, memory, cpu]
+      required: [uptime, requests, messages, database, memory]
       properties:
         uptime: {type: integer, minimum: 0, description: Seconds.}
         requests: {$ref: '#/components/schemas/CounterTotal'}
         messages: {$ref: '#/components/schemas/CounterTotal'}
         database:
           type: object
-          required: [poolSize, idleConnections, waitingRequests]
+          required: [poolSize, idleConnections]
           properties:
             poolSize: {type: integer, minimum: 0}
             idleConnections: {type: integer, minimum: 0}
-            waitingRequests: {const: 0}
         memory:
           type: object
-          required: [rss, heapTotal, heapUsed, external, arrayBuffers]
+          required: [rss]
           properties:
             rss: {type: integer, minimum: 0, description: Bytes.}
-            heapTotal: {const: 0}
-            heapUsed: {const: 0}
-            external: {const: 0}
-            arrayBuffers: {const: 0}
-        cpu:
-          type: object
-          required: [user, system]
-          properties:
-            user: {const: 0}
-            system: {const: 0}
     CounterTotal:
       type: object
-      required: [total, rate]
+      required: [total]
       properties:
         total: {type: integer, minimum: 0}
-        rate: {const: 0}

@@ -215,7 +215,7 @@ func TestNoContentIsBareAndKeepsTheConnection(t *testing.T) {
 	body := make([]byte, 40)
 	_, err = io.ReadFull(r, body)
 	require.NoError(t, err)
-	require.Equal(t, `{"status":"ok","engine":"segments-rust"}`, string(body))
+	require.Equal(t, `{"status":"ok"}`, string(body))
 }
 
 func TestPanicFailsOnlyItsRequest(t *testing.T) {
@@ -225,5 +225,5 @@ func TestPanicFailsOnlyItsRequest(t *testing.T) {
 	b.want("GET", "/api/v1/pop/queue/q", "", http.StatusInternalServerError, `{"error":"internal error"}`)
 	require.Contains(t, b.log.String(), `msg="request handler panicked" method=GET route=/api/v1/pop/queue/:queue panic="a bug" stack="goroutine`)
 	require.Contains(t, b.log.String(), "routing_test.go")
-	b.want("GET", "/status", "", http.StatusOK, `{"status":"ok","engine":"segments-rust"}`)
+	b.want("GET", "/status", "", http.StatusOK, `{"status":"ok"}`)
 }

@@ -116,7 +116,7 @@ func InstallationWide(path string) bool {
 	switch strings.TrimSuffix(path, "/") {
 	case "/status", "/metrics", "/metrics/prometheus", "/api/v1/status", "/api/v1/status/buffers", "/api/v1/stats/refresh",
 		"/api/v1/analytics/system-metrics", "/api/v1/analytics/worker-metrics", "/api/v1/analytics/postgres-stats",
-		"/internal/api/shared-state/stats", "/internal/api/inter-instance/stats":
+		"/internal/api/shared-state/stats":
 		return true
 	}
 	return strings.HasPrefix(path, "/api/v1/system/")

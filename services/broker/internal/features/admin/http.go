@@ -125,7 +125,6 @@ func (a *Routes) purgeQueue(c *httpapi.Exchange) error {
 func (a *Routes) addInternalRoutes() {
 	a.Handle(http.MethodPost, "/internal/api/notify", entry.Notify, a.notify).Finding(httpapi.Named)
 	a.Read("/internal/api/shared-state/stats", entry.Operate, a.meshStats)
-	a.Read("/internal/api/inter-instance/stats", entry.Operate, a.meshStats)
 }
 
 // notify handles POST /internal/api/notify, by which another process reports that it wrote
@@ -144,7 +143,7 @@ func (a *Routes) notify(c *httpapi.Exchange) error {
 	}{"ok"})
 }
 
-// meshStats handles GET /internal/api/shared-state/stats and its alias.
+// meshStats handles GET /internal/api/shared-state/stats.
 func (a *Routes) meshStats(c *httpapi.Exchange) error {
 	return c.RespondValue(http.StatusOK, a.MeshStats())
 }

@@ -29,7 +29,6 @@ func (a *Routes) addModeRoutes() {
 	a.Handle(http.MethodPost, "/api/v1/system/maintenance/pop", entry.Operate, a.setPopMaintenance)
 	a.Read("/api/v1/system/kv-timers", entry.Operate, a.getSwitches)
 	a.Handle(http.MethodPost, "/api/v1/system/kv-timers", entry.Operate, a.setSwitches)
-	a.Read("/api/v1/system/shared-state", entry.Operate, a.sharedState)
 	a.Read("/api/v1/status/buffers", entry.ReadBroker, a.buffers)
 }
 
@@ -49,7 +48,6 @@ type failedFiles struct {
 	TotalBytes    int64   `json:"totalBytes"`
 	TotalMB       float64 `json:"totalMB"`
 	FailoverCount int     `json:"failoverCount"`
-	QoS0Count     int     `json:"qos0Count"`
 }
 
 type bufferStats struct {
@@ -135,12 +133,6 @@ func (a *Routes) maintenance() wire.Maintenance {
 	return wire.Maintenance{Push: a.Modes.PushMaintenance(), Pop: a.Modes.PopMaintenance()}
 }
 
-// sharedState handles GET /api/v1/system/shared-state. The response is constant except for the
-// modes, because brokers share nothing but the database.
-func (a *Routes) sharedState(c *httpapi.Exchange) error {
-	return c.RespondValue(http.StatusOK, wire.SharedState{Reason: wire.ReasonSingleNode, Maintenance: a.maintenance()})
-}
-
 // buffers handles GET /api/v1/status/buffers.
 func (a *Routes) buffers(c *httpapi.Exchange) error {
 	ctx, cancel := context.WithTimeout(c.Ctx(), healthTimeout)
@@ -152,7 +144,6 @@ func (a *Routes) buffers(c *httpapi.Exchange) error {
 		Suspended int64 `json:"suspended,omitempty"`
 		Failed    int64 `json:"failed"`
 		DBHealthy bool  `json:"dbHealthy"`
-		Worker    int   `json:"worker"`
 	}{Pending: s.Pending, Suspended: s.Suspended, Failed: s.Unwritten, DBHealthy: healthy})
 }
 

@@ -15,9 +15,6 @@ import (
 	"github.com/queenmq/queen/services/internal/pgdb"
 )
 
-// engine is the label that clients and dashboards of the original system know.
-const engine = "segments-rust"
-
 const healthTimeout = 5 * time.Second
 
 // Database is the connection pool, as GET /health and GET /metrics use it.
@@ -36,7 +33,6 @@ func (a *Routes) addHealthRoutes() {
 type healthBody struct {
 	Status   string `json:"status"`
 	Database string `json:"database"`
-	Engine   string `json:"engine"`
 	Version  string `json:"version"`
 }
 
@@ -44,7 +40,7 @@ type healthBody struct {
 func (a *Routes) health(c *httpapi.Exchange) error {
 	ctx, cancel := context.WithTimeout(c.Ctx(), healthTimeout)
 	defer cancel()
-	body, status := healthBody{"healthy", "connected", engine, a.Version}, http.StatusOK
+	body, status := healthBody{"healthy", "connected", a.Version}, http.StatusOK
 	err := entry.ErrNotConnected
 	if a.Gate.Connected() {
 		err = a.Database.Health(ctx)
@@ -62,16 +58,13 @@ func (a *Routes) health(c *httpapi.Exchange) error {
 func (a *Routes) status(c *httpapi.Exchange) error {
 	return c.RespondValue(http.StatusOK, struct {
 		Status string `json:"status"`
-		Engine string `json:"engine"`
-	}{"ok", engine})
+	}{"ok"})
 }
 
 type total struct {
 	Total int64 `json:"total"`
-	Rate  int   `json:"rate"`
 }
 
-// countersBody has several members that are always zero, because existing clients expect them.
 type countersBody struct {
 	Uptime   int64 `json:"uptime"`
 	Requests total `json:"requests"`
@@ -79,19 +72,10 @@ type countersBody struct {
 	Database struct {
 		PoolSize        int `json:"poolSize"`
 		IdleConnections int `json:"idleConnections"`
-		WaitingRequests int `json:"waitingRequests"`
 	} `json:"database"`
 	Memory struct {
-		RSS          int64 `json:"rss"`
-		HeapTotal    int   `json:"heapTotal"`
-		HeapUsed     int   `json:"heapUsed"`
-		External     int   `json:"external"`
-		ArrayBuffers int   `json:"arrayBuffers"`
+		RSS int64 `json:"rss"`
 	} `json:"memory"`
-	CPU struct {
-		User   int `json:"user"`
-		System int `json:"system"`
-	} `json:"cpu"`
 }
 
 // counters handles GET /metrics.
