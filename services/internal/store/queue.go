@@ -67,10 +67,17 @@ func (s *Store) EndEncryption(ctx context.Context, tenant uuid.UUID, queue strin
 	return sqlcall.For(s.db, tenant).Confirmed().JSON(ctx, "end encryption", `SELECT queen.queue_end_encryption_v1($1, $2)`, queue, tenant)
 }
 
-// ListQueues lists a tenant's queues (list_queues_v1). If cached is true, all counts come from the
-// last statistics refresh.
-func (s *Store) ListQueues(ctx context.Context, scope sqlcall.Scope, cached bool) (json.RawMessage, error) {
-	return sqlcall.Within(s.db, scope).JSON(ctx, "list queues", `SELECT queen.list_queues_v1($1, $2)`, scope.Tenant, cached)
+// QueueList selects from the list of all queues. Zero values do not filter.
+type QueueList struct {
+	Namespace, Task string
+	Limit, Offset   int
+	Cached          bool // all counts come from the last statistics refresh
+}
+
+// ListQueues lists a tenant's queues by name (list_queues_v1).
+func (s *Store) ListQueues(ctx context.Context, scope sqlcall.Scope, l QueueList) (json.RawMessage, error) {
+	return sqlcall.Within(s.db, scope).JSON(ctx, "list queues", `SELECT queen.list_queues_v1($1, $2, NULLIF($3, ''), NULLIF($4, ''), NULLIF($5, 0), $6)`,
+		scope.Tenant, l.Cached, l.Namespace, l.Task, l.Limit, l.Offset)
 }
 
 // GetQueue returns one queue with its options and partitions (get_queue_v2). For an unknown queue

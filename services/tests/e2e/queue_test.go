@@ -290,7 +290,7 @@ func TestListedQueues(t *testing.T) {
 	b.PushTogether(t, q+".mail.b", "p1", 3)
 	b.PushTogether(t, q+".mail.b", "p2", 2)
 
-	for _, query := range []string{"", "?stats=cached", "?namespace=zzz&task=zzz&limit=0&offset=99"} {
+	for _, query := range []string{"", "?stats=cached"} {
 		a := b.Get(t, "/api/v1/resources/queues"+query)
 		require.Equal(t, http.StatusOK, a.Status, a)
 		requireKeys(t, a.Object(t), "queues", "kvRows", "kvBytes", "timerBytes")
@@ -377,4 +377,24 @@ func TestRetryLimitAboveThirtyTwoBits(t *testing.T) {
 	require.Equal(t, http.StatusBadRequest, a.Status, a)
 	require.NotEmpty(t, a.ErrorText(t))
 	require.False(t, b.DB.HasQueue(t, q), "nothing written")
+}
+
+func TestTheListOfQueuesAppliesItsFilters(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	for name, task := range map[string]string{"a": "mail", "b": "sms", "c": "mail"} {
+		b.Configure(t, q+"-"+name, `{"namespace":"`+q+`","task":"`+task+`"}`)
+	}
+	for query, want := range map[string]string{
+		"": "-a-b-c", "&task=mail": "-a-c", "&task=none": "", "&limit=2": "-a-b", "&limit=2&offset=2&stats=cached": "-c", "&offset=3": "",
+	} {
+		var names string
+		for _, entry := range getObject(t, b, queuesPath+"?namespace="+q+query)["queues"].([]any) {
+			names += strings.TrimPrefix(entry.(object)["name"].(string), q)
+		}
+		require.Equal(t, want, names, query)
+	}
+	for _, query := range []string{"limit=0", "limit=x", "offset=-1"} {
+		require.Equal(t, http.StatusBadRequest, b.Get(t, queuesPath+"?"+query).Status, query)
+	}
 }

@@ -67,8 +67,12 @@ $$;
 -- Each call is planned afresh, because hash aggregation suits a large tenant and index scans suit a
 -- small one.
 CREATE OR REPLACE FUNCTION queen.list_queues_v1(
-    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001',
-    p_cached BOOLEAN DEFAULT FALSE
+    p_tenant    UUID DEFAULT '00000000-0000-0000-0000-000000000001',
+    p_cached    BOOLEAN DEFAULT FALSE,
+    p_namespace TEXT DEFAULT NULL,
+    p_task      TEXT DEFAULT NULL,
+    p_limit     INTEGER DEFAULT NULL,
+    p_offset    INTEGER DEFAULT 0
 )
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -99,7 +103,12 @@ BEGIN
                    'pending', COALESCE(s.pending_messages, 0), 'processing', COALESCE(s.processing_messages, 0))
            ) ORDER BY q.name COLLATE "C"), '[]')
     INTO v_queues
-    FROM queen.queues AS q
+    FROM (
+        SELECT x.id, x.name, x.namespace, x.task, x.created_at FROM queen.queues AS x
+        WHERE x.tenant_id = p_tenant AND x.name ~ queen.listed_queues_v1()
+          AND (p_namespace IS NULL OR x.namespace = p_namespace) AND (p_task IS NULL OR x.task = p_task)
+        ORDER BY x.name COLLATE "C" LIMIT p_limit OFFSET p_offset
+    ) AS q
     LEFT JOIN parts AS l ON l.r_queue = q.id
     LEFT JOIN segments AS g ON g.r_queue = q.id
     LEFT JOIN LATERAL queen.queue_figures_v1(q.id) AS s ON TRUE
@@ -107,8 +116,7 @@ BEGIN
         SELECT COALESCE(CASE WHEN p_cached THEN s.child_count ELSE l.r_partitions END, 0) AS partitions,
                COALESCE(CASE WHEN p_cached THEN s.total_messages ELSE l.r_messages END, 0) AS messages,
                COALESCE(CASE WHEN v_segments THEN g.r_segments ELSE s.segment_count END, 0) AS segments
-    ) AS f
-    WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1();
+    ) AS f;
     RETURN queen.tenant_usage_v1(p_tenant) || jsonb_build_object('queues', v_queues);
 END
 $$;

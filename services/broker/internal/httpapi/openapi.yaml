@@ -818,7 +818,7 @@ paths:
         from the last refresh of the statistics.
 
         With `sort`, `name` or `after`, the response is one page, and all its values date from the
-        last refresh of the statistics. `limit`, `namespace` and `task` apply only to such a page.
+        last refresh of the statistics. Only then has `limit` a default and a maximum, and `offset` does not apply.
       tags: [queues]
       x-queen-access: read-only
       parameters:
@@ -834,6 +834,7 @@ paths:
         - {$ref: '#/components/parameters/namespace'}
         - {$ref: '#/components/parameters/task'}
         - {$ref: '#/components/parameters/limit'}
+        - {$ref: '#/components/parameters/offset'}
         - {$ref: '#/components/parameters/after'}
       responses:
         "200":

@@ -153,8 +153,8 @@ func (f storeFake) Configure(_ context.Context, _ uuid.UUID, queue string, optio
 func (f storeFake) DeleteQueue(_ context.Context, _ uuid.UUID, queue string) (json.RawMessage, error) {
 	return f.queues("delete", queue)
 }
-func (f storeFake) ListQueues(_ context.Context, _ sqlcall.Scope, cached bool) (json.RawMessage, error) {
-	if cached {
+func (f storeFake) ListQueues(_ context.Context, _ sqlcall.Scope, l store.QueueList) (json.RawMessage, error) {
+	if l.Cached {
 		return f.queues("list cached", "")
 	}
 	return f.queues("list", "")

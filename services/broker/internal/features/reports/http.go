@@ -3,6 +3,7 @@ package reports
 import (
 	"context"
 	"encoding/json"
+	"math"
 	"net/http"
 	"time"
 
@@ -48,7 +49,7 @@ type Routes struct {
 
 // Queues is the part of the store that reads queues.
 type Queues interface {
-	ListQueues(ctx context.Context, scope sqlcall.Scope, cached bool) (json.RawMessage, error)
+	ListQueues(ctx context.Context, scope sqlcall.Scope, l store.QueueList) (json.RawMessage, error)
 	GetQueue(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
 }
 
@@ -73,10 +74,9 @@ func (a *Routes) Register() {
 // includePartitions is the parameter that, when false, leaves the list of partitions out of a response.
 const includePartitions = "includePartitions"
 
-// queueList handles GET /api/v1/resources/queues. Released clients send limit, namespace and task and
-// get the whole list, so those apply only beside a parameter that asks for a page.
+// queueList handles GET /api/v1/resources/queues. Some parameters ask for a page of the stored statistics.
 func (a *Routes) queueList() httpapi.Handler {
-	whole := httpapi.WithQuery(wire.NewNames("stats", "sort", "name", "after").Ignoring("namespace", "task", "limit", "offset"), a.listQueues)
+	whole := httpapi.WithQuery(wire.NewNames("stats", "sort", "name", "after", "namespace", "task", "limit", "offset"), a.listQueues)
 	page := httpapi.WithQuery(wire.NewNames("sort", "name", "after", "namespace", "task", "limit"), a.queuePage)
 	return func(c *httpapi.Exchange) error {
 		if q := c.QueryParams(); q.Has("sort") || q.Has("name") || q.Has("after") {
@@ -86,11 +86,18 @@ func (a *Routes) queueList() httpapi.Handler {
 	}
 }
 
-// listQueues responds with all queues.
+// listQueues responds with the queues by name, with live counts.
 func (a *Routes) listQueues(c *httpapi.Exchange, p *wire.Fields) error {
-	cached := p.Word("stats", "live", "cached") == "cached"
+	list := store.QueueList{
+		Namespace: p.Name("namespace", wire.KindNamespace), Task: p.Name("task", wire.KindTask),
+		Limit: p.Limit("limit", 0, 1, math.MaxInt32), Offset: p.Int("offset", 0, 0, math.MaxInt32),
+		Cached: p.Word("stats", "live", "cached") == "cached",
+	}
+	if err := p.Err(); err != nil {
+		return err
+	}
 	return c.Procedure("queue list", func(ctx context.Context) (json.RawMessage, error) {
-		return a.Queues.ListQueues(ctx, c.Call.Scope(), cached)
+		return a.Queues.ListQueues(ctx, c.Call.Scope(), list)
 	})
 }
 
