@@ -118,9 +118,9 @@ func (r AckRequest) Check() error {
 		switch problem := r.Items[i].missing(); {
 		case problem == "":
 		case len(r.Items) == 1:
-			return badBody("%s", problem)
+			return badRequest("%s", problem)
 		default:
-			return badBody("acknowledgments[%d]: %s", i, problem)
+			return badRequest("acknowledgments[%d]: %s", i, problem)
 		}
 	}
 	return nil
@@ -151,7 +151,7 @@ func ackRequest(group string, w Warnings, items ...AckItem) (AckRequest, Warning
 	for i := range items {
 		own := items[i].Group
 		if own != "" && group != "" && own != group {
-			return AckRequest{}, nil, badBody("acknowledgments[%d].consumerGroup: %q contradicts the consumerGroup of the request, %q; leave one of them out",
+			return AckRequest{}, nil, badRequest("acknowledgments[%d].consumerGroup: %q contradicts the consumerGroup of the request, %q; leave one of them out",
 				i, clip(own), clip(group))
 		}
 		items[i].Group = cmp.Or(own, group, QueueModeGroup)
@@ -183,7 +183,7 @@ func readAckBatch(body []byte) (AckRequest, Warnings, error) {
 	})
 	group := top.Name(KindGroup, KindGroup)
 	if !top.Has("acknowledgments") {
-		top.Fail(badBody("missing field `acknowledgments`: an array is needed, which may be empty"))
+		top.Fail(badRequest("missing field `acknowledgments`: an array is needed, which may be empty"))
 	}
 	if top.err != nil {
 		return AckRequest{}, nil, top.err

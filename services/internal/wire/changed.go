@@ -31,7 +31,7 @@ func ReadChanged(body []byte) ([]ChangedEntry, Warnings, error) {
 		var f Fields
 		return true, p.objects(changedEntryNames, &f, func() error {
 			if len(entries) == ChangedEntriesMax {
-				return badBody("entries: at most %d are allowed", ChangedEntriesMax)
+				return badRequest("entries: at most %d are allowed", ChangedEntriesMax)
 			}
 			entries = append(entries, changedEntry(&f))
 			return f.err

@@ -49,22 +49,22 @@ func TestParseChangedErrors(t *testing.T) {
 	_, _, err := wire.ReadChanged([]byte(many(wire.ChangedEntriesMax)))
 	require.NoError(t, err)
 	for body, text := range map[string]string{
-		many(wire.ChangedEntriesMax + 1):                                          "bad body: entries: at most 64 are allowed",
-		`{"entries":[{"queue":"a"},{"limit":1}]}`:                                 "bad body: entries[1].queue: a name is needed",
-		`{"entries":[{"queue":""}]}`:                                              "bad body: entries[0].queue: a name is needed",
-		`{"entries":[{"queue":"a","since":"yesterday"}]}`:                         `bad body: entries[0].since: an RFC 3339 instant, a date,`,
-		`{"entries":[{"queue":` + strconv.Quote(strings.Repeat("x", 256)) + `}]}`: "bad body: entries[0].queue: longer than 255 characters",
-		`{"entries":{}}`:                          "bad body: entries: an array is allowed here, got an object",
-		`{"entries":[{"queue":"a"},7]}`:           "bad body: entries[1]: an object is allowed here, got a number",
-		`{"entries":[{"queue":5}]}`:               "bad body: entries[0].queue: a string is allowed here, got a number",
-		`{"entries":[{"queue":"a","since":{}}]}`:  "bad body: entries[0].since: a string is allowed here, got an object",
-		`{"entries":[{"queue":"a","after":[]}]}`:  "bad body: entries[0].after: a string is allowed here, got an array",
-		`{"entries":[{"queue":"a","limit":"x"}]}`: `bad body: entries[0].limit: a whole number from 1 to 1000 is allowed here, got "x"`,
-		`{"entries":[{"queue":"a","limit":2.5}]}`: "bad body: entries[0].limit: a whole number from 1 to 1000 is allowed here, got 2.5",
-		`{"entries":[{"queue":"a","queue":"b"}]}`: `bad body: entries[0]: key "queue" is given twice`,
-		`[]`:               "bad body: an object is allowed here, got an array",
-		``:                 "bad body: empty",
-		`{"entries":[]} x`: "bad body: 1 bytes follow the JSON object",
+		many(wire.ChangedEntriesMax + 1):                                          "entries: at most 64 are allowed",
+		`{"entries":[{"queue":"a"},{"limit":1}]}`:                                 "entries[1].queue: a name is needed",
+		`{"entries":[{"queue":""}]}`:                                              "entries[0].queue: a name is needed",
+		`{"entries":[{"queue":"a","since":"yesterday"}]}`:                         `entries[0].since: an RFC 3339 instant, a date,`,
+		`{"entries":[{"queue":` + strconv.Quote(strings.Repeat("x", 256)) + `}]}`: "entries[0].queue: longer than 255 characters",
+		`{"entries":{}}`:                          "entries: an array is allowed here, got an object",
+		`{"entries":[{"queue":"a"},7]}`:           "entries[1]: an object is allowed here, got a number",
+		`{"entries":[{"queue":5}]}`:               "entries[0].queue: a string is allowed here, got a number",
+		`{"entries":[{"queue":"a","since":{}}]}`:  "entries[0].since: a string is allowed here, got an object",
+		`{"entries":[{"queue":"a","after":[]}]}`:  "entries[0].after: a string is allowed here, got an array",
+		`{"entries":[{"queue":"a","limit":"x"}]}`: `entries[0].limit: a whole number from 1 to 1000 is allowed here, got "x"`,
+		`{"entries":[{"queue":"a","limit":2.5}]}`: "entries[0].limit: a whole number from 1 to 1000 is allowed here, got 2.5",
+		`{"entries":[{"queue":"a","queue":"b"}]}`: `entries[0]: key "queue" is given twice`,
+		`[]`:               "an object is allowed here, got an array",
+		``:                 "the body is empty",
+		`{"entries":[]} x`: "1 bytes follow the JSON object",
 	} {
 		_, _, err := wire.ReadChanged([]byte(body))
 		require.ErrorContains(t, err, text, body)

@@ -54,7 +54,7 @@ func ReadConfigure(body []byte) (ConfigureRequest, Warnings, error) {
 	req := ConfigureRequest{Queue: f.Name(KindQueue, KindQueue), Merge: merges(f)}
 	switch {
 	case !f.Has(KindQueue):
-		f.Fail(badBody("missing field `queue`: a name is needed"))
+		f.Fail(badRequest("missing field `queue`: a name is needed"))
 	case !f.Given(KindQueue):
 		f.wrongKind(KindQueue, "a string")
 	}

@@ -85,14 +85,14 @@ func readEphemeralList(body []byte, names *Names, list string, item *Names, each
 		count := 0
 		return true, p.objects(item, &f, func() error {
 			if count++; count > MaxEphemeralItems {
-				return badBody("%s: more than %d elements in one request", list, MaxEphemeralItems)
+				return badRequest("%s: more than %d elements in one request", list, MaxEphemeralItems)
 			}
 			each(&f)
 			return f.err
 		})
 	})
 	if !top.Has(list) {
-		top.Fail(badBody("missing field `%s`: an array is needed, which may be empty", list))
+		top.Fail(badRequest("missing field `%s`: an array is needed, which may be empty", list))
 	}
 	return top
 }

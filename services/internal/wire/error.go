@@ -15,12 +15,6 @@ type Error struct {
 // Error implements error.
 func (e *Error) Error() string { return e.Text }
 
-// badBody returns an Error with the prefix "bad body: ", which existing clients expect.
-func badBody(format string, args ...any) error {
-	text := fmt.Sprintf(format, args...)
-	return &Error{http.StatusBadRequest, "bad body: " + strings.TrimPrefix(text, "jsontext: ")}
-}
-
 // clip shortens client input for use in an error message.
 func clip[T string | []byte](sent T) string {
 	const enough = 80
@@ -31,5 +25,5 @@ func clip[T string | []byte](sent T) string {
 }
 
 func badRequest(format string, args ...any) error {
-	return &Error{http.StatusBadRequest, fmt.Sprintf(format, args...)}
+	return &Error{http.StatusBadRequest, strings.TrimPrefix(fmt.Sprintf(format, args...), "jsontext: ")}
 }

@@ -53,7 +53,7 @@ func ReadFetch(body []byte) (Fetch, Warnings, error) {
 		var f Fields
 		return true, p.objects(fetchEntryNames, &f, func() error {
 			if len(req.Entries) == FetchEntriesMax {
-				return badBody("entries: at most %d are allowed", FetchEntriesMax)
+				return badRequest("entries: at most %d are allowed", FetchEntriesMax)
 			}
 			req.Entries = append(req.Entries, fetchEntry(&f))
 			return f.err

@@ -17,9 +17,6 @@ type Seek struct {
 	Offset    *int64
 }
 
-// SeekFault is the error message for a seek without a position.
-const SeekFault = "Must specify toEnd=true or a timestamp"
-
 // SeekTargets names the targets that a seek allows.
 const SeekTargets = "a seek needs exactly one target: toEnd=true, toStart=true, a timestamp or, in one partition, an offset"
 
@@ -44,7 +41,7 @@ func ReadSeek(body []byte) (Seek, Warnings, error) {
 		}
 	}
 	if targets > 1 || targets == 0 && (f.Has("toStart") || f.Has("offset")) {
-		f.Fail(badBody("%s", SeekTargets))
+		f.Fail(badRequest(SeekTargets))
 	}
 	return s, f.Warnings(), f.err
 }
@@ -52,7 +49,7 @@ func ReadSeek(body []byte) (Seek, Warnings, error) {
 // Check rejects a seek that has no position.
 func (s Seek) Check() error {
 	if !s.ToEnd && s.Timestamp == "" && !s.ToStart && s.Offset == nil {
-		return &Error{Status: http.StatusBadRequest, Text: SeekFault}
+		return &Error{Status: http.StatusBadRequest, Text: SeekTargets}
 	}
 	return nil
 }
@@ -70,7 +67,7 @@ func ReadSubscription(body []byte) (time.Time, Warnings, error) {
 	f := ReadObject(body, subscriptionNames)
 	at, text := f.instant(subscriptionTimestamp)
 	if text == "" {
-		f.Fail(badBody("missing field `subscriptionTimestamp`: an RFC 3339 instant is needed"))
+		f.Fail(badRequest("missing field `subscriptionTimestamp`: an RFC 3339 instant is needed"))
 	}
 	return at, f.Warnings(), f.err
 }

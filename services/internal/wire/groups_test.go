@@ -27,14 +27,14 @@ func TestSeekBodies(t *testing.T) {
 		err = got.Check()
 		require.Equal(t, want.ToEnd || want.Timestamp != "", err == nil, body)
 	}
-	require.EqualError(t, wire.Seek{}.Check(), "Must specify toEnd=true or a timestamp")
+	require.EqualError(t, wire.Seek{}.Check(), wire.SeekTargets)
 	for body, text := range map[string]string{
-		`null`:                        "bad body: an object is allowed here, got null",
-		`{"toEnd":1}`:                 "bad body: toEnd: a boolean is allowed here, got a number",
-		`{"toEnd":true,"toEnd":true}`: `bad body: key "toEnd" is given twice`,
-		`{"timestamp":{}}`:            "bad body: timestamp: a string is allowed here, got an object",
-		`{"other":{"toEnd":true}}`:    `bad body: unknown member "other"; the known ones are toEnd, timestamp, toStart, offset`,
-		`{} {}`:                       "bad body: 2 bytes follow the JSON object",
+		`null`:                        "an object is allowed here, got null",
+		`{"toEnd":1}`:                 "toEnd: a boolean is allowed here, got a number",
+		`{"toEnd":true,"toEnd":true}`: `key "toEnd" is given twice`,
+		`{"timestamp":{}}`:            "timestamp: a string is allowed here, got an object",
+		`{"other":{"toEnd":true}}`:    `unknown member "other"; the known ones are toEnd, timestamp, toStart, offset`,
+		`{} {}`:                       "2 bytes follow the JSON object",
 	} {
 		_, _, err := wire.ReadSeek([]byte(body))
 		require.EqualError(t, err, text, body)
@@ -49,11 +49,11 @@ func TestSubscriptionBodies(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), at)
 	for body, text := range map[string]string{
-		`{}`:                             "bad body: missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
-		`{"subscriptionTimestamp":null}`: "bad body: missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
-		`{"subscriptionTimestamp":true}`: "bad body: subscriptionTimestamp: a string is allowed here, got a boolean",
-		`{"subscriptionTimestamp":"a"}]`: "bad body: 1 bytes follow the JSON object",
-		``:                               "bad body: empty; a JSON object is needed",
+		`{}`:                             "missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
+		`{"subscriptionTimestamp":null}`: "missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
+		`{"subscriptionTimestamp":true}`: "subscriptionTimestamp: a string is allowed here, got a boolean",
+		`{"subscriptionTimestamp":"a"}]`: "1 bytes follow the JSON object",
+		``:                               "the body is empty; a JSON object is needed",
 	} {
 		_, _, err := wire.ReadSubscription([]byte(body))
 		require.EqualError(t, err, text, body)

@@ -16,7 +16,7 @@ func ReadNotify(body []byte) (Notify, Warnings, error) {
 	f := ReadObject(body, notifyNames)
 	n := Notify{Queue: f.Name(KindQueue, KindQueue), Partition: f.Name(KindPartition, KindPartition)}
 	if n.Queue == "" {
-		f.Fail(badBody("missing field `queue`: a name is needed"))
+		f.Fail(badRequest("missing field `queue`: a name is needed"))
 	}
 	if f.err != nil {
 		return Notify{}, nil, f.err

@@ -149,7 +149,7 @@ func ReadSwitchChange(body []byte) (SwitchChange, Warnings, error) {
 	}
 	c := SwitchChange{KV: read("kv"), TimersSchedule: read("timersSchedule"), TimersFire: read("timersFire")}
 	if c == (SwitchChange{}) {
-		f.Fail(badBody("none of kv, timersSchedule and timersFire is given"))
+		f.Fail(badRequest("none of kv, timersSchedule and timersFire is given"))
 	}
 	if f.err != nil {
 		return SwitchChange{}, nil, f.err

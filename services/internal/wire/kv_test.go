@@ -32,7 +32,7 @@ func TestSingleKeyBodyIsPassedOn(t *testing.T) {
 func TestInvalidSingleKeyBodyIsRejected(t *testing.T) {
 	t.Parallel()
 	for body, text := range map[string]string{
-		`7`: "bad body: ", `[]`: "bad body: ", `{"value":}`: "bad body: ", `{} {}`: "bad body: ", "\xff": "not valid UTF-8",
+		`7`: "got a number", `[]`: "got an array", `{"value":}`: "invalid character", `{} {}`: "bytes follow", "\xff": "not valid UTF-8",
 		`{"expect":1,"expect":2}`: `key "expect" is given twice`,
 		`{"op":"put"}`:            "field `op` is in the path", `{"ns":1}`: "field `ns`", `{"namespace":null}`: "field `namespace`", `{"\u006bey":1}`: "field `key`",
 		`{"value":` + strings.Repeat("[", 513) + strings.Repeat("]", 513) + `}`: "nested deeper than 512 levels",

@@ -31,14 +31,14 @@ func ReadLeases(body []byte) ([]Lease, Warnings, error) {
 		var f Fields
 		return true, p.objects(leaseNames, &f, func() error {
 			if len(leases) == maxCheckedLeases {
-				return badBody("leases: at most %d are allowed", maxCheckedLeases)
+				return badRequest("leases: at most %d are allowed", maxCheckedLeases)
 			}
 			leases = append(leases, leaseOf(&f))
 			return f.err
 		})
 	})
 	if !top.Has("leases") {
-		top.Fail(badBody("missing field `leases`: an array is needed, which may be empty"))
+		top.Fail(badRequest("missing field `leases`: an array is needed, which may be empty"))
 	}
 	return leases, top.Warnings(), top.err
 }

@@ -43,7 +43,7 @@ func readOperations(body []byte, read func(p *parser) (Operations, error)) (ops 
 		return true, err
 	})
 	if ops.Array == nil {
-		f.Fail(badBody("missing field `operations`: an array of operations is needed"))
+		f.Fail(badRequest("missing field `operations`: an array of operations is needed"))
 	}
 	if f.err != nil {
 		return Operations{}, nil, f.err

@@ -29,16 +29,16 @@ func TestOperationsAreFoundInBothForms(t *testing.T) {
 func TestBodiesWithoutOperationsAreRejected(t *testing.T) {
 	t.Parallel()
 	for body, text := range map[string]string{
-		``:                                  "bad body: empty",
-		"\xff":                              "bad body: not valid UTF-8",
-		`7`:                                 "bad body: an object is allowed here, got a number",
-		`{}`:                                "bad body: missing field `operations`",
-		`{"operations":null}`:               "bad body: operations: an array is allowed here, got null",
-		`{"operations":{}}`:                 "bad body: operations: an array is allowed here, got an object",
-		`{"operations":[],"operations":[]}`: `bad body: key "operations" is given twice`,
-		`[] []`:                             "bad body: 2 bytes follow",
-		`[1,]`:                              "bad body: ",
-		`{"operations":[`:                   "bad body: ",
+		``:                                  "the body is empty",
+		"\xff":                              "the body is not valid UTF-8",
+		`7`:                                 "an object is allowed here, got a number",
+		`{}`:                                "missing field `operations`",
+		`{"operations":null}`:               "operations: an array is allowed here, got null",
+		`{"operations":{}}`:                 "operations: an array is allowed here, got an object",
+		`{"operations":[],"operations":[]}`: `key "operations" is given twice`,
+		`[] []`:                             "2 bytes follow",
+		`[1,]`:                              "invalid character",
+		`{"operations":[`:                   "EOF",
 		`[{"op":"put","value":` + strings.Repeat(`[`, 513) + strings.Repeat(`]`, 513) + `}]`: "nested deeper than 512 levels",
 	} {
 		_, _, err := wire.ReadKVOperations([]byte(body))

@@ -35,11 +35,11 @@ const noIndex = -1
 func newParser(body []byte) (*parser, error) {
 	switch {
 	case !utf8.Valid(body):
-		return nil, badBody("not valid UTF-8")
+		return nil, badRequest("the body is not valid UTF-8")
 	case bytes.HasPrefix(body, []byte("\ufeff")):
-		return nil, badBody("begins with a byte order mark; a JSON object is allowed")
+		return nil, badRequest("the body begins with a byte order mark; a JSON object is allowed")
 	case len(bytes.TrimLeft(body, blanks)) == 0:
-		return nil, badBody("empty; a JSON object is needed")
+		return nil, badRequest("the body is empty; a JSON object is needed")
 	}
 	p := &parser{dec: new(jsontext.Decoder)}
 	p.read(body)
@@ -61,7 +61,7 @@ func (p *parser) read(body []byte) {
 func (p *parser) finish() error {
 	rest := bytes.TrimLeft(p.body[p.dec.InputOffset():], blanks)
 	if len(rest) > 0 {
-		return badBody("%d bytes follow the JSON object", len(rest))
+		return badRequest("%d bytes follow the JSON object", len(rest))
 	}
 	return nil
 }
@@ -71,7 +71,7 @@ func (p *parser) fail(format string, args ...any) error {
 	if len(p.path) > 0 {
 		format = strings.ReplaceAll(p.place(), "%", "%%") + ": " + format
 	}
-	return badBody(format, args...)
+	return badRequest(format, args...)
 }
 
 func (p *parser) push(name string) { p.path = append(p.path, step{name, noIndex}) }
@@ -103,7 +103,7 @@ func (p *parser) within() string {
 }
 
 // syntax converts an error of the JSON library to an Error.
-func (p *parser) syntax(err error) error { return badBody("%v", err) }
+func (p *parser) syntax(err error) error { return badRequest("%v", err) }
 
 // object calls member for every member of the object that comes next. member
 // must consume the value.

@@ -66,7 +66,7 @@ func readPush(body []byte) ([]PushItem, Warnings, error) {
 		})
 	})
 	if !top.Has("items") {
-		top.Fail(badBody("missing field `items`: an array of messages is needed, which may be empty"))
+		top.Fail(badRequest("missing field `items`: an array of messages is needed, which may be empty"))
 	}
 	if top.err != nil {
 		return nil, nil, top.err

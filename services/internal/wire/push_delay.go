@@ -57,7 +57,7 @@ type delayedError []pushDelay
 func (e delayedError) Error() string { return e.Unwrap().Error() }
 
 func (e delayedError) Unwrap() error {
-	return &Error{http.StatusBadRequest, "bad body: items[" + strconv.Itoa(e[0].item) + "]: a delay is not supported here"}
+	return &Error{http.StatusBadRequest, "items[" + strconv.Itoa(e[0].item) + "]: a delay is not supported here"}
 }
 
 // EachDelay visits the delayed items in their order.

@@ -122,7 +122,7 @@ func TestBadPushBodiesAreRejected(t *testing.T) {
 			var bad *wire.Error
 			require.ErrorAs(t, err, &bad)
 			require.Equal(t, 400, bad.Status)
-			require.True(t, strings.HasPrefix(bad.Text, "bad body: "), bad.Text)
+			require.NotEmpty(t, bad.Text)
 		})
 	}
 }
@@ -139,12 +139,12 @@ func TestErrorsStateLocationProblemAndRule(t *testing.T) {
 		`{"items":[{"queue":`:                          `unexpected EOF within "/items/0/queue" after offset 19`,
 		`{"items":[]} x`:                               "1 bytes follow the JSON object",
 		`{}`:                                           "missing field `items`: an array of messages is needed, which may be empty",
-		``:                                             "empty; a JSON object is needed",
+		``:                                             "the body is empty; a JSON object is needed",
 		"\ufeff{}":                                     "begins with a byte order mark; a JSON object is allowed",
 		"{\xff}":                                       "not valid UTF-8",
 	} {
 		_, _, err := wire.ReadPush([]byte(body))
-		require.EqualError(t, err, "bad body: "+want)
+		require.EqualError(t, err, want)
 	}
 }
 
@@ -173,7 +173,7 @@ func TestArraysAreBounded(t *testing.T) {
 		require.NoError(t, err)
 	}
 	_, _, err := wire.ReadTransaction(riders(wire.MaxElements + 1))
-	require.EqualError(t, err, "bad body: kv[999999]: more than 1000000 elements in one request")
+	require.EqualError(t, err, "kv[999999]: more than 1000000 elements in one request")
 }
 
 func TestNameLimitsAreExact(t *testing.T) {

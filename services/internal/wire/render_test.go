@@ -14,7 +14,7 @@ func TestExtendResultsAreRendered(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, `{"leaseId":"l","success":true,"renewed":2,"newExpiresAt":"T","expiresAt":"T","lease_expires_at":"T"}`,
 		string(wire.AppendExtendResult(nil, wire.ExtendResult{LeaseID: "l", Renewed: 2, ExpiresAt: "T"})))
-	require.Equal(t, `{"leaseId":"l","success":false,"renewed":0,"newExpiresAt":null,"expiresAt":null,"lease_expires_at":null}`,
+	require.Equal(t, `{"leaseId":"l","success":false,"renewed":0,"newExpiresAt":null,"expiresAt":null,"lease_expires_at":null,"code":"lease_lost"}`,
 		string(wire.AppendExtendResult(nil, wire.ExtendResult{LeaseID: "l"})))
 }
 

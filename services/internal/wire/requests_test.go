@@ -195,7 +195,7 @@ func TestTransactionErrorsStateTheLocation(t *testing.T) {
 		start + `{"op":"cancel","type":"timers"}]}`:              `operations[1]: a "timers" operation is not allowed here; it belongs into the array "timers" at the TOP LEVEL of the request, beside "operations"`,
 	} {
 		_, _, err := wire.ReadTransaction([]byte(body))
-		require.EqualError(t, err, "bad body: "+want)
+		require.EqualError(t, err, want)
 	}
 }
 

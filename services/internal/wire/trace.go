@@ -63,9 +63,9 @@ func (p *parser) traceNames() (names []string, err error) {
 		switch name := freeTextOf(value, ""); {
 		case name == "":
 		case len(name) > MaxTraceNameBytes:
-			return badBody("traceNames: a name is longer than %d bytes", MaxTraceNameBytes)
+			return badRequest("traceNames: a name is longer than %d bytes", MaxTraceNameBytes)
 		case len(names) == MaxTraceNames:
-			return badBody("traceNames: more than %d names", MaxTraceNames)
+			return badRequest("traceNames: more than %d names", MaxTraceNames)
 		default:
 			names = append(names, name)
 		}

@@ -38,13 +38,13 @@ func TestParseTrace(t *testing.T) {
 		`{"transactionId":"t","data":1}`:                                                         "transactionId and partitionId are required",
 		`{"partitionId":"p","data":1}`:                                                           "transactionId and partitionId are required",
 		`{"transactionId":"t","partitionId":"p"}`:                                                "data is required",
-		`{"transactionId":"t","partitionId":"p","data":1,"data":2}`:                              `bad body: key "data" is given twice`,
-		`{"transactionId":"t","partitionId":"p","data":1,"eventType":5}`:                         "bad body: eventType: a string is allowed here, got a number",
-		`{"transactionId":[]}`:                                                                   "bad body: transactionId: a string is allowed here, got an array",
-		`{"transactionId":"t","partitionId":"p","data":1} x`:                                     "bad body: 1 bytes follow the JSON object",
-		`{"transactionId":"t","partitionId":"p","data":1,"traceNames":["n",` + names + `]}`:      "bad body: traceNames: more than 100 names",
-		`{"data":1,"traceNames":"` + strings.Repeat("n", wire.MaxTraceNameBytes+1) + `"}`:        "bad body: traceNames: a name is longer than 1024 bytes",
-		`{"transactionId":"` + strings.Repeat("t", wire.MaxTransactionIDBytes+1) + `","data":1}`: "bad body: transactionId: longer than 1024 bytes",
+		`{"transactionId":"t","partitionId":"p","data":1,"data":2}`:                              `key "data" is given twice`,
+		`{"transactionId":"t","partitionId":"p","data":1,"eventType":5}`:                         "eventType: a string is allowed here, got a number",
+		`{"transactionId":[]}`:                                                                   "transactionId: a string is allowed here, got an array",
+		`{"transactionId":"t","partitionId":"p","data":1} x`:                                     "1 bytes follow the JSON object",
+		`{"transactionId":"t","partitionId":"p","data":1,"traceNames":["n",` + names + `]}`:      "traceNames: more than 100 names",
+		`{"data":1,"traceNames":"` + strings.Repeat("n", wire.MaxTraceNameBytes+1) + `"}`:        "traceNames: a name is longer than 1024 bytes",
+		`{"transactionId":"` + strings.Repeat("t", wire.MaxTransactionIDBytes+1) + `","data":1}`: "transactionId: longer than 1024 bytes",
 	} {
 		_, _, err := wire.ReadTrace([]byte(body))
 		require.EqualError(t, err, want, "%.100s", body)

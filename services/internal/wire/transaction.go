@@ -43,7 +43,7 @@ func (r *TxRequest) HasRiders() bool { return r.KV != nil || r.Timers != nil }
 func (r *TxRequest) Check() error {
 	for i := range r.Ops {
 		if problem := r.Ops[i].Ack.missing(); r.Ops[i].Kind == TxAck && problem != "" {
-			return badBody("operations, at index %d of the results: %s", i, problem)
+			return badRequest("operations, at index %d of the results: %s", i, problem)
 		}
 	}
 	return nil
@@ -71,8 +71,7 @@ type txReader struct {
 	lastAck         AckItem
 }
 
-// ReadTransaction reads the body of POST /api/v1/transaction. The error for an unknown operation
-// type has no "bad body" prefix, because clients display it.
+// ReadTransaction reads the body of POST /api/v1/transaction.
 func ReadTransaction(body []byte) (TxRequest, Warnings, error) {
 	var t txReader
 	f := readObject(body, txNames, t.member)
@@ -80,13 +79,13 @@ func ReadTransaction(body []byte) (TxRequest, Warnings, error) {
 	case f.err != nil:
 		return TxRequest{}, nil, f.err
 	case len(t.req.RequiredLeases) > 0 && !slices.ContainsFunc(t.req.Ops, func(op TxOp) bool { return op.Kind == TxAck }):
-		return TxRequest{}, nil, badBody("requiredLeases: only an ack checks a lease, so add one for a leased message, or leave the list out")
+		return TxRequest{}, nil, badRequest("requiredLeases: only an ack checks a lease, so add one for a leased message, or leave the list out")
 	case t.operations > 0 || t.req.HasRiders():
 		return t.req, f.Warnings(), nil
 	case !f.Has("operations"):
-		return TxRequest{}, nil, badBody("missing field `operations`: an array of push and ack operations is needed, or one of kv or timers operations beside it")
+		return TxRequest{}, nil, badRequest("missing field `operations`: an array of push and ack operations is needed, or one of kv or timers operations beside it")
 	}
-	return TxRequest{}, nil, badBody("operations: empty; at least one push or ack operation is needed, or one of kv or timers beside them")
+	return TxRequest{}, nil, badRequest("operations: empty; at least one push or ack operation is needed, or one of kv or timers beside them")
 }
 
 func (t *txReader) member(p *parser, name string) (bool, error) {

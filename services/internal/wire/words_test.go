@@ -43,7 +43,7 @@ func TestAWordThatWouldHaveNoEffectIsRejected(t *testing.T) {
 		{errorOf(wire.ReadAckBatch), `{"status":"failed","acknowledgments":[]}`, `unknown member "status"`},
 		{errorOf(wire.ReadEphemeralAcks), `{"queue":"q","acks":[{"id":"1","status":"done"}]}`, "one of completed, failed"},
 		{errorOf(wire.ReadPush), `{"items":[{"queue":"q","payload":1,"idempotencyKey":"k"}]}`, `unknown member "idempotencyKey"`},
-		{errorOf(wire.ReadExtend), `seconds=600`, "bad body"},
+		{errorOf(wire.ReadExtend), `seconds=600`, "invalid character"},
 		{errorOf(wire.ReadKVOperations), `[{"op":"put","nx":true}]`, `unknown member "nx"`},
 		{errorOf(wire.ReadTimerOperations), `[{"op":"schedule","every":5}]`, `unknown member "every"`},
 		{tx, `{"dryRun":true,"operations":[{"type":"ack"}]}`, `unknown member "dryRun"`},

@@ -253,12 +253,12 @@ func TestSubscriptionIsMoved(t *testing.T) {
 	require.Equal(t, http.StatusOK, a.Status, a)
 	require.Equal(t, 0.0, a.Object(t)["rowsUpdated"], "no group has registered")
 	for body, text := range map[string]string{
-		`{}`:                             "bad body: missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
-		`{"subscriptionTimestamp":""}`:   "bad body: missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
-		`{"subscriptionTimestamp":null}`: "bad body: missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
-		`{"subscriptionTimestamp":7}`:    "bad body: subscriptionTimestamp: " + timeForms + " is allowed here, got 7",
-		`{"subscriptionTimestamp":"so"}`: "bad body: subscriptionTimestamp: " + timeForms + ` is allowed here, got "so"`,
-		``:                               "bad body: empty; a JSON object is needed",
+		`{}`:                             "missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
+		`{"subscriptionTimestamp":""}`:   "missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
+		`{"subscriptionTimestamp":null}`: "missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
+		`{"subscriptionTimestamp":7}`:    "subscriptionTimestamp: " + timeForms + " is allowed here, got 7",
+		`{"subscriptionTimestamp":"so"}`: "subscriptionTimestamp: " + timeForms + ` is allowed here, got "so"`,
+		``:                               "the body is empty; a JSON object is needed",
 	} {
 		a := b.Post(t, groupPath(g, "subscription"), body)
 		require.Equal(t, http.StatusBadRequest, a.Status, "%s: %s", body, a)
@@ -305,16 +305,16 @@ func TestSeekRejections(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.PushEach(t, q, "p", 1)
-	const neither = "Must specify toEnd=true or a timestamp"
+	const neither = "a seek needs exactly one target: toEnd=true, toStart=true, a timestamp or, in one partition, an offset"
 	paths := []string{seekPath("g", q), seekPartitionPath("g", q, "p")}
 	for body, text := range map[string]string{
 		`{"toEnd":false}`:    neither,
-		`{"timestamp":""}`:   `bad body: member "timestamp" is empty: give it a value or leave it out; the known ones are toEnd, timestamp, toStart, offset`,
+		`{"timestamp":""}`:   `member "timestamp" is empty: give it a value or leave it out; the known ones are toEnd, timestamp, toStart, offset`,
 		`{"timestamp":null}`: neither,
-		`{"toEnd":"end"}`:    `bad body: toEnd: true or false is allowed here, got "end"`,
-		`{"timestamp":17}`:   "bad body: timestamp: " + timeForms + " is allowed here, got 17",
-		`[]`:                 "bad body: an object is allowed here, got an array",
-		`{"toEnd":true} x`:   "bad body: 1 bytes follow the JSON object",
+		`{"toEnd":"end"}`:    `toEnd: true or false is allowed here, got "end"`,
+		`{"timestamp":17}`:   "timestamp: " + timeForms + " is allowed here, got 17",
+		`[]`:                 "an object is allowed here, got an array",
+		`{"toEnd":true} x`:   "1 bytes follow the JSON object",
 	} {
 		for _, path := range paths {
 			a := b.Post(t, path, body)
@@ -322,7 +322,6 @@ func TestSeekRejections(t *testing.T) {
 			require.Equal(t, text, a.ErrorText(t), body)
 		}
 	}
-	require.Contains(t, b.Post(t, paths[0], `{}`).String(), "toStart=true", "the detail names all targets")
 	for _, body := range []string{``, `{}`} {
 		a := send(t, b, nil, http.MethodPost, paths[0], body)
 		require.Equal(t, http.StatusBadRequest, a.Status, a)

@@ -25,7 +25,6 @@ const (
 	noRoute      = `{"error":"Not Found","code":"no_such_route"}`
 	noLabels     = `{"success":false,"error":"namespace or task is required","messages":[]}`
 	unknownOp    = "segments transaction supports only push and ack operations"
-	badBody      = "bad body: "
 	pushPath     = "/api/v1/push"
 	ackPath      = "/api/v1/ack"
 	batchPath    = "/api/v1/ack/batch"
@@ -82,13 +81,8 @@ func (c odd) requireBody(t *testing.T, a harness.Response) {
 	}
 }
 
-// bad is a request that must be rejected with an error that begins with "bad body: ".
+// bad is a request that must be rejected with any error text.
 func bad(path, body string) odd {
-	return odd{method: http.MethodPost, path: path, body: body, status: http.StatusBadRequest, prefix: badBody}
-}
-
-// rejected is a request that must be rejected with any error text.
-func rejected(path, body string) odd {
 	return odd{method: http.MethodPost, path: path, body: body, status: http.StatusBadRequest}
 }
 
@@ -112,7 +106,7 @@ func notJSON() []odd {
 		}
 	}
 	for _, text := range texts {
-		out = append(out, rejected(txPath, text))
+		out = append(out, bad(txPath, text))
 	}
 	return out
 }
@@ -142,7 +136,7 @@ func badPushes() []odd {
 		item(`"queue":"QUEUE","payload":1,"transactionId":"` + strings.Repeat("t", 1025) + `"`),
 		item(`"queue":"QUEUE","payload":1,"transactionId":"a\u0001"`), item(`"queue":"QUEUE","payload":1,"transactionId":"\u0000"`),
 	} {
-		out = append(out, rejected(pushPath, body))
+		out = append(out, bad(pushPath, body))
 	}
 	return out
 }
@@ -195,7 +189,7 @@ func badAcks() []odd {
 	for _, body := range []string{ // names out of bounds
 		`{` + ghost + `,"consumerGroup":"` + strings.Repeat("g", 1025) + `"}`, `{` + ghost + `,"consumerGroup":"a\u0000"}`,
 	} {
-		out = append(out, rejected(ackPath, body))
+		out = append(out, bad(ackPath, body))
 	}
 	// Well-formed acks that cannot succeed get a 200 with a result for each item.
 	for _, members := range []string{
@@ -223,10 +217,10 @@ func badTransactions() []odd {
 		op(`"type":"push","queue":"QUEUE` + strings.Repeat("x", 256) + `"`), op(`"type":"push","queue":"QUEUE","partition":"` + strings.Repeat("x", 1025) + `"`),
 		op(`"type":"push","queue":"QUEUE","transactionId":"a\u0000"`), `{"operations":[]}`, `{"operations":[],"requiredLeases":"x"}`, `{"operations":[],"requiredLeases":[7]}`,
 	} {
-		out = append(out, rejected(txPath, body))
+		out = append(out, bad(txPath, body))
 	}
 	for _, members := range []string{``, `"type":"pop"`, `"type":""`, `"type":null`, `"type":7`} {
-		c := rejected(txPath, op(members))
+		c := bad(txPath, op(members))
 		c.prefix = unknownOp
 		out = append(out, c)
 	}
@@ -246,19 +240,19 @@ func badConfigures() []odd {
 		`{}`, `{"queue":null}`, `{"queue":7}`, `{"queue":["QUEUE"]}`, `{"name":"QUEUE"}`, `{"queue":"QUEUE","options":7}`, `{"queue":"QUEUE","options":[]}`,
 		`{"queue":"QUEUE","options":"x"}`,
 	} {
-		out = append(out, rejected(confPath, body))
+		out = append(out, bad(confPath, body))
 	}
 	for _, option := range []string{
 		`"leaseTime":"60s"`, `"retryLimit":-1`, `"leaseTime":1.5`, `"leaseTime":true`, `"leaseTime":[]`, `"leaseTime":99999999999`, `"retryLimit":{}`, `"deadLetterQueue":"on"`,
 		`"deadLetterQueue":1`, `"namespace":7`, `"task":{}`, `"priority":"high"`, `"encryptionEnabled":"yes"`, `"dedupWindowSeconds":"x"`,
 	} {
-		out = append(out, rejected(confPath, `{"queue":"QUEUE","options":{`+option+`}}`))
+		out = append(out, bad(confPath, `{"queue":"QUEUE","options":{`+option+`}}`))
 	}
 	for _, body := range []string{
 		`{"queue":"QUEUE` + strings.Repeat("x", 256) + `"}`, `{"queue":"QUEUE\u0000"}`, `{"queue":"QUEUE\n"}`,
 		`{"queue":"QUEUE","options":{"namespace":"` + strings.Repeat("n", 256) + `"}}`, `{"queue":"QUEUE","namespace":"a\u0000"}`,
 	} {
-		out = append(out, rejected(confPath, body))
+		out = append(out, bad(confPath, body))
 	}
 	return out
 }

@@ -165,7 +165,7 @@ func TestModesNeedABoolean(t *testing.T) {
 		for _, body := range []string{``, `{`, `[]`, `{"enabled":true`} {
 			a := b.Post(t, path, body)
 			require.Equal(t, http.StatusBadRequest, a.Status, a)
-			require.True(t, strings.HasPrefix(a.ErrorText(t), "bad body: "), a)
+			require.Regexp(t, "is empty|EOF|an object is allowed", a.ErrorText(t))
 		}
 	}
 }

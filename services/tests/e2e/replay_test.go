@@ -121,9 +121,9 @@ func TestReplayToAnotherPartition(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"queue":" "}`:          "queue must not be blank; leave it out to keep that of the dead letter",
 		`{"partition":" "}`:      "partition must not be blank; leave it out to keep that of the dead letter",
-		`{"queue":1}`:            "bad body: queue: a string is allowed here, got a number",
-		`[]`:                     "bad body: an object is allowed here, got an array",
-		`{"partition":"\u0001"}`: "bad body: partition: holds a control character; letters, digits, blanks and punctuation are allowed",
+		`{"queue":1}`:            "queue: a string is allowed here, got a number",
+		`[]`:                     "an object is allowed here, got an array",
+		`{"partition":"\u0001"}`: "partition: holds a control character; letters, digits, blanks and punctuation are allowed",
 	} {
 		a := b.Post(t, path, body)
 		require.Equal(t, http.StatusBadRequest, a.Status, "%s: %s", body, a)

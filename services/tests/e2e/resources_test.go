@@ -230,9 +230,9 @@ func TestChangedPartitions(t *testing.T) {
 	require.Equal(t, []string{"c"}, names(ask(fmt.Sprintf(`[{"queue":%q,"limit":2,"after":%q}]`, q, page["next"]))["entries"].([]any)[0]))
 
 	for body, text := range map[string]string{
-		`{"entries":5}`:                                   "bad body: entries: an array is allowed here, got a number",
-		`{"entries":[{"queue":""}]}`:                      "bad body: entries[0].queue: a name is needed",
-		`{"entries":[{"queue":"q","since":"yesterday"}]}`: "bad body: entries[0].since: " + timeForms + ` is allowed here, got "yesterday"`,
+		`{"entries":5}`:                                   "entries: an array is allowed here, got a number",
+		`{"entries":[{"queue":""}]}`:                      "entries[0].queue: a name is needed",
+		`{"entries":[{"queue":"q","since":"yesterday"}]}`: "entries[0].since: " + timeForms + ` is allowed here, got "yesterday"`,
 	} {
 		a := b.Post(t, "/api/v1/partitions/changed", body)
 		require.Equal(t, http.StatusBadRequest, a.Status, a)

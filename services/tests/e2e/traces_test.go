@@ -111,8 +111,8 @@ func TestBadTracesAreRejected(t *testing.T) {
 		`{"partitionId":"` + zeroUUID + `","data":1}`:                                                         required,
 		`{"transactionId":"","partitionId":"` + zeroUUID + `","data":1}`:                                      required,
 		`{"transactionId":"t","partitionId":"` + zeroUUID + `"}`:                                              "data is required",
-		`{"transactionId":"t","partitionId":"` + zeroUUID + `","data":1,"traceNames":` + many + `}`:           "bad body: traceNames: more than 100 names",
-		`{"transactionId":"t","partitionId":"` + zeroUUID + `","data":1,"traceNames":"` + repeat(1025) + `"}`: "bad body: traceNames: a name is longer than 1024 bytes",
+		`{"transactionId":"t","partitionId":"` + zeroUUID + `","data":1,"traceNames":` + many + `}`:           "traceNames: more than 100 names",
+		`{"transactionId":"t","partitionId":"` + zeroUUID + `","data":1,"traceNames":"` + repeat(1025) + `"}`: "traceNames: a name is longer than 1024 bytes",
 	} {
 		a := b.Post(t, tracesPath, body)
 		require.Equal(t, http.StatusBadRequest, a.Status, "%.100s: %s", body, a)
@@ -120,7 +120,7 @@ func TestBadTracesAreRejected(t *testing.T) {
 	}
 	a := b.Post(t, tracesPath, `{`)
 	require.Equal(t, http.StatusBadRequest, a.Status)
-	require.Contains(t, a.ErrorText(t), "bad body: ")
+	require.Contains(t, a.ErrorText(t), "EOF")
 	a = b.Post(t, tracesPath, `{"transactionId":"t","partitionId":"nonsense","data":null}`)
 	require.Equal(t, http.StatusBadRequest, a.Status, a)
 	require.Contains(t, a.ErrorText(t), "partitionId")

@@ -239,7 +239,7 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 		{0, "POST /ack", `{"delayMs":1}`, acks(wire.AckItem{HasDelay: true, DelayMs: 1}), 400, "a delay is allowed only with"},
 		{0, "POST /transaction", `{"operations":[{"type":"push","queue":"` + long + `","payload":1}]}`, transacts, 400, "longer than 255 characters"},
 		{0, "POST /configure", `{"queue":"q","options":{"leaseTime":"x"}}`, configures(`{"leaseTime":"x"}`), 400, "leaseTime"},
-		{0, group + "/seek", `{}`, seeks(wire.Seek{}), 400, wire.SeekFault},
+		{0, group + "/seek", `{}`, seeks(wire.Seek{}), 400, wire.SeekTargets},
 		{0, group + "/seek", `{"toEnd":true,"toStart":true}`, seeks(wire.Seek{ToEnd: true, ToStart: true}), 400, "exactly one target"},
 		{0, group + "/seek", `{"offset":0}`, seeks(wire.Seek{Offset: new(int64)}), 400, "an offset belongs to one partition"},
 		{0, group + "/pause", `{"until":1000000000}`, pauses, 400, "must be in the future"},

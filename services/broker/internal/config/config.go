@@ -123,7 +123,7 @@ func (e Engine) Defaults() (json.RawMessage, error) {
 	options, _, err := queues.ReadDefaults([]byte(text))
 	if err != nil {
 		return nil, fmt.Errorf(`QUEEN_QUEUE_DEFAULTS: a JSON object of queue options is needed, such as {"retryDelay":2000}: %s`,
-			strings.TrimPrefix(err.Error(), "bad body: "))
+			err.Error())
 	}
 	return options, nil
 }

@@ -175,5 +175,5 @@ func TestChangedPartitionsRequestReachesTheStore(t *testing.T) {
 	b := setupReaders(t)
 	b.want(http.MethodPost, "/api/v1/partitions/changed", `{"entries":[{"queue":"q","since":"2026-05-01T10:00:00Z","limit":5}]}`, http.StatusOK,
 		`{"asked":[{"queue":"q","since":"2026-05-01T10:00:00Z","limit":5}],"reader":"changed in 30s"}`)
-	b.want(http.MethodPost, "/api/v1/partitions/changed", `{"entries":[{"queue":""}]}`, http.StatusBadRequest, `{"error":"bad body: entries[0].queue: a name is needed"}`)
+	b.want(http.MethodPost, "/api/v1/partitions/changed", `{"entries":[{"queue":""}]}`, http.StatusBadRequest, `{"error":"entries[0].queue: a name is needed"}`)
 }

@@ -55,7 +55,7 @@ func TestModeNeedsABoolean(t *testing.T) {
 		for _, body := range []string{``, `[]`, `true`, `{"enabled":true`, `{"enabled":true,"enabled":false}`, `{"enabled":true}}`} {
 			res, response := b.call("POST", path, body)
 			require.Equal(t, http.StatusBadRequest, res.StatusCode, body)
-			require.True(t, strings.HasPrefix(response, `{"error":"bad body: `), response)
+			require.True(t, strings.HasPrefix(response, `{"error":"`), response)
 		}
 	}
 	require.False(t, b.modes.push.Load())

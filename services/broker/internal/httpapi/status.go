@@ -124,12 +124,10 @@ func classify(err error) failure {
 	// Errors of the client.
 	case errors.As(err, &filter):
 		return failure{status: http.StatusBadRequest, text: filter.Text}
-	case errors.As(err, &malformed) && malformed.Text == wire.SeekFault: // a released text that names only two targets
-		return failure{status: http.StatusBadRequest, text: malformed.Text, detail: wire.SeekTargets}
 	case errors.As(err, &malformed):
 		return failure{status: http.StatusBadRequest, text: malformed.Text}
 	case errors.Is(err, ErrCutOff):
-		return failure{status: http.StatusBadRequest, text: "bad body: " + ErrCutOff.Error()}
+		return failure{status: http.StatusBadRequest, text: ErrCutOff.Error()}
 	case errors.Is(err, ErrNoRoute):
 		return failure{status: http.StatusNotFound, text: "Not Found", code: "no_such_route"}
 	case errors.Is(err, errMethod):
@@ -143,7 +141,7 @@ func classify(err error) failure {
 	case errors.Is(err, limits.ErrMemoryBusy), errors.Is(err, limits.ErrOverloaded):
 		return failure{status: http.StatusTooManyRequests, text: "overloaded, try again later"}
 	case errors.Is(err, ErrFraming): // last, because it wraps any error of a read
-		return failure{status: http.StatusBadRequest, text: "bad body: " + ErrFraming.Error()}
+		return failure{status: http.StatusBadRequest, text: ErrFraming.Error()}
 
 	// Errors of the broker or the database.
 	case errors.Is(err, ErrUnhealthy):

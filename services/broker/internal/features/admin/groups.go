@@ -140,7 +140,7 @@ func enterSeek(call *entry.Call, scope Scope, seek wire.Seek, wholeQueue bool) (
 	case err != nil:
 		return at, to, err
 	case byOffset && wholeQueue:
-		return at, to, entry.Invalid("bad body: an offset belongs to one partition: send it to .../partitions/{partition}/seek; " +
+		return at, to, entry.Invalid("an offset belongs to one partition: send it to .../partitions/{partition}/seek; " +
 			"a seek in a whole queue takes toEnd, toStart or timestamp")
 	case byTime && seek.ToStart, byOffset && (byTime || seek.ToStart || *seek.Offset < 0), seek.Timestamp != "" && !isTime:
 		return at, to, entry.Invalid(wire.SeekTargets)

@@ -54,7 +54,7 @@ func readRedrive(body []byte) (r wire.Redrive, err error) {
 	r.DryRun, r.OnlyGroup = f.Bool("dryRun", false), readOnlyGroup(f)
 	switch {
 	case r.Queue == "":
-		f.Fail(&wire.Error{Text: `bad body: member "queue" is required: name the queue that has the dead letters`})
+		f.Fail(&wire.Error{Text: `member "queue" is required: name the queue that has the dead letters`})
 	case r.ErrorContains == "" && f.Given("errorContains"):
 		f.Invalid("errorContains", "a text that is not empty")
 	case !r.To.IsZero() && r.From.After(r.To):
@@ -67,7 +67,7 @@ func readRedrive(body []byte) (r wire.Redrive, err error) {
 func rejectNull(f *wire.Fields, names ...string) {
 	for _, name := range names {
 		if f.Has(name) && !f.Given(name) {
-			f.Fail(&wire.Error{Text: `bad body: member "` + name + `" is null: give it a value or leave it out`})
+			f.Fail(&wire.Error{Text: `member "` + name + `" is null: give it a value or leave it out`})
 		}
 	}
 }

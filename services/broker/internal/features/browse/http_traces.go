@@ -51,7 +51,7 @@ func (a *Routes) recordTrace(c *httpapi.Exchange) error {
 	}
 	partition, err := queues.ParsePartitionID(t.PartitionID)
 	if err != nil {
-		return entry.Invalid("bad body: partitionId: the UUID that a popped message carries is needed")
+		return entry.Invalid("partitionId: the UUID that a popped message carries is needed")
 	}
 	if err := c.Call.CheckIDs(c.Ctx(), partition); err != nil {
 		return err

@@ -58,7 +58,7 @@ func (s *Service) failure(err error) error {
 		return err
 	case store.UnstorableJSON(err):
 		return entry.Invalid(
-			`bad body: %s; state may hold any JSON except \u0000, unpaired surrogates and numbers beyond PostgreSQL's range`, dbcall.ErrorText(err))
+			`%s; state may hold any JSON except \u0000, unpaired surrogates and numbers beyond PostgreSQL's range`, dbcall.ErrorText(err))
 	}
 	s.Counters.DatabaseFailed()
 	return fmt.Errorf("%w: %w", ErrFailed, err)

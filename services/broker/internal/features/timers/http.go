@@ -128,7 +128,7 @@ func timersBodyError(err error) error {
 	case errors.Is(err, httpapi.ErrEncoding):
 		return &wire.Refusal{Code: entry.CodeTimersBadRequest, Reason: ReasonBadBody, Detail: err.Error(), Cause: err}
 	case errors.Is(err, httpapi.ErrCutOff), errors.Is(err, httpapi.ErrFraming):
-		return rejectTimers(ReasonBadBody, "bad body: %v", err)
+		return rejectTimers(ReasonBadBody, "%v", err)
 	case errors.Is(err, limits.ErrTooLarge):
 		return &wire.Refusal{Code: wire.CodePayloadTooLarge, Reason: reasonBodyTooLarge, Detail: err.Error()}
 	case errors.Is(err, limits.ErrMemoryBusy):

@@ -86,7 +86,7 @@ func (s *Schedules) validate(in wire.Schedule) (v validated, err error) {
 }
 
 func badMember(name string, err error) error {
-	return entry.Invalid("bad body: %s: %v", name, err)
+	return entry.Invalid("%s: %v", name, err)
 }
 
 // write stores a schedule. It tries again if the database knows better whether the queue encrypts, or

@@ -116,7 +116,7 @@ func (a *Admin) checkPut(group string, r *PutRequest) error {
 		return entry.Invalid("consumerGroup: %s is reserved; any name is allowed but %s", group, strings.Join(reservedGroups, ", "))
 	}
 	if err := a.deps.Sender.checkURL(r.url); err != nil {
-		return entry.Invalid("bad body: url: %v", err)
+		return entry.Invalid("url: %v", err)
 	}
 	return nil
 }

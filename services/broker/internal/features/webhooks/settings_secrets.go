@@ -95,12 +95,12 @@ func (r *PutRequest) mergeHeaders(stored map[string]string) (map[string]string, 
 		if given := r.headers[name]; given != nil {
 			value = strings.Trim(*given, " \t")
 		} else if !found {
-			return nil, entry.Invalid("bad body: headers: %.80q has no stored value to keep; give an object of names and values", name)
+			return nil, entry.Invalid("headers: %.80q has no stored value to keep; give an object of names and values", name)
 		}
 		merged[name], size = value, size+len(name)+len(value)
 	}
 	if size > maxFixedHeaderBytes {
-		return nil, entry.Invalid("bad body: headers: at most %d bytes of names and values are allowed", maxFixedHeaderBytes)
+		return nil, entry.Invalid("headers: at most %d bytes of names and values are allowed", maxFixedHeaderBytes)
 	}
 	return merged, nil
 }
