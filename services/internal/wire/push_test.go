@@ -140,8 +140,8 @@ func TestErrorsStateLocationProblemAndRule(t *testing.T) {
 		`{"items":[]} x`:                               "1 bytes follow the JSON object",
 		`{}`:                                           "missing field `items`: an array of messages is needed, which may be empty",
 		``:                                             "the body is empty; a JSON object is needed",
-		"\ufeff{}":                                     "begins with a byte order mark; a JSON object is allowed",
-		"{\xff}":                                       "not valid UTF-8",
+		"\ufeff{}":                                     "the body begins with a byte order mark; a JSON object is allowed",
+		"{\xff}":                                       "the body is not valid UTF-8",
 	} {
 		_, _, err := wire.ReadPush([]byte(body))
 		require.EqualError(t, err, want)
