@@ -12,7 +12,7 @@ import (
 
 // SpoolReport describes a spool that holds, or may hold, messages of some tenants.
 type SpoolReport struct {
-	// ID names the spool's folder. It is uuid.Nil for a broker of a release that does not report, which may have no spool.
+	// ID names the spool's folder.
 	ID     uuid.UUID
 	Broker string // its QUEEN_SERVER_ID
 	// Messages counts those of the tenants at ReportedAt. With 0, the spool has not confirmed that it still has none.

@@ -45,9 +45,4 @@ func TestSpoolsHolding(t *testing.T) {
 
 	f.exec(`INSERT INTO queen.system_state (key, value) VALUES ('cluster_id', to_jsonb(gen_random_uuid()))`)
 	require.Empty(t, holding(), "a new cell ignores the copied reports")
-
-	f.exec(`INSERT INTO queen.system_metrics (service, hostname, captured_at, metrics) VALUES
-		('broker', 'released', now() - INTERVAL '2 minutes', '{}'), ('broker', 'gone', now() - INTERVAL '4 minutes', '{}'), ('sweeper', 'sweeper', now(), '{}'),
-		('broker', 'upgraded', now() - INTERVAL '1 minute', '{}'), ('broker', 'upgraded', now(), '{"forwarding":{}}')`)
-	require.Equal(t, map[string]int64{"released": 0}, holding())
 }

@@ -1,5 +1,6 @@
 -- Generation 5 to 6: what changes together with the procedures.
 
+-- Functions that are gone, or whose signature has changed.
 DROP FUNCTION IF EXISTS queen.get_queue_detail_v2(TEXT, UUID);
 DROP FUNCTION IF EXISTS queen.get_queue_v2(TEXT, UUID);
 DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER, BOOLEAN);

@@ -1,5 +1,6 @@
 -- Generation 7 to 8: what changes together with the procedures.
 
+-- Functions that are gone, or whose signature has changed.
 DROP FUNCTION IF EXISTS queen.grant_application(TEXT, UUID);
 DROP FUNCTION IF EXISTS queen.log_dlq_move_v1(UUID, TEXT, UUID[], INTEGER[], BYTEA[], BYTEA[], BIGINT[], INTEGER[], UUID[], BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_dlq_replay_v1(UUID, TEXT, TEXT, BYTEA, BYTEA, UUID);

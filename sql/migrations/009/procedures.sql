@@ -1,5 +1,6 @@
 -- Generation 8 to 9: what changes together with the procedures.
 
+-- Functions that are gone, or whose signature has changed.
 DROP FUNCTION IF EXISTS queen.application_restrict_v1(REGPROCEDURE);
 DROP FUNCTION IF EXISTS queen.application_tenant_v1();
 DROP FUNCTION IF EXISTS queen.configure_queue_v1(TEXT, JSONB, UUID);
@@ -75,7 +76,7 @@ WHERE t.r_table IN ('queen.encrypting_names');
 
 -- Before generation 9, retryDelay and maxSize applied only together with a flag. This sets those without it to 0, so that
 -- no queue changes its behaviour, and only then gives new queues a delay. The new functions give the converted values their
--- meaning. It comes last, because it holds ACCESS EXCLUSIVE on queues until the commit.
+-- meaning. It comes at the end, because it holds ACCESS EXCLUSIVE on queues until the commit.
 DO $$
 DECLARE
     v_tenant  UUID;

@@ -1,6 +1,6 @@
 -- Conflation: a group that gets only the newest message of each partition. The first pop of the group
 -- on a queue stores the policy, and every claim reads it again, so no cache can cause a message to be
--- skipped. Brokers of generation 5 never ask a claim to conflate, and deliver everything.
+-- skipped.
 --
 -- Locks: only to store a policy without a subscription. That takes the queue row FOR KEY SHARE SKIP
 -- LOCKED, and tries the shared locks of log_try_lock_queue_v1 and an advisory lock with the seed 49.

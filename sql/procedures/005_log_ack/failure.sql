@@ -38,7 +38,7 @@ AS $$
         WHEN greatest(c.committed + 1, p_log_start) <= p_last_offset THEN greatest(c.committed + 1, p_log_start) END
 $$;
 
--- Returns the queue options that generation 5 does not know.
+-- Returns the queue options that decide what follows a failure, for the views of a queue and of a message.
 CREATE OR REPLACE FUNCTION queen.queue_failure_options_v1(p_queue queen.queues)
 RETURNS JSONB
 LANGUAGE sql IMMUTABLE

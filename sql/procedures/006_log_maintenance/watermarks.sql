@@ -10,8 +10,7 @@
 --
 -- It repairs at most 100 partitions per call, under their locks, and the next call continues after
 -- them. Locked partitions are left for the next rescan. The start offsets are also moved forward
--- over rows that no longer exist. This function fills in the watermarks after an upgrade from a
--- schema without them.
+-- over rows that no longer exist.
 CREATE OR REPLACE FUNCTION queen.log_watermark_walk_step_v1(
     p_after UUID,
     p_limit INT,

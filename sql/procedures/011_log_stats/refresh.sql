@@ -45,7 +45,7 @@ $$;
 -- partition is counted twice, whatever is pushed or deleted between pages.
 --
 -- If nothing in a partition was consumed, its oldest pending message dates from oldest_live_at and
--- no segment is read. Otherwise, or if the watermark is still NULL after an upgrade,
+-- no segment is read. Otherwise, or if the watermark is NULL,
 -- log_oldest_of_v1 looks up the segment. Its lookups are limited because they are expensive, so a
 -- queue that retains consumed messages and lags in thousands of partitions may report too small an
 -- age.

@@ -44,7 +44,7 @@ $$;
 --
 -- The keys of a row are tenant and queue, or partition, and push_requests, push_messages,
 -- pop_requests, pop_messages, pop_empty, lag_us (summed over the messages), max_lag_us,
--- ack_requests, ack_success, ack_failed, transactions, parked and, from generation 6 on, conflated.
+-- ack_requests, ack_success, ack_failed, transactions, parked and conflated.
 CREATE OR REPLACE FUNCTION queen.metrics_flush_queues_v1(
     p_hostname    TEXT,
     p_worker_id   INTEGER,

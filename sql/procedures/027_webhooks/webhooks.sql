@@ -220,7 +220,6 @@ BEGIN
         q.retry_backoff := s ->> 'retryBackoff';
         q.retry_max_delay := s ->> 'retryMaxDelay';
         q.on_exhausted := s ->> 'onExhausted';
-        q.retry_delay_active := TRUE; -- for the log_retry_delay_v1 of generation 8, during an upgrade
         q.dead_letter_queue := TRUE;
     END IF;
     RETURN q;

@@ -26,7 +26,7 @@ $$;
 -- schedule are due. Those are negative if overdue, and NULL if there is none. It costs one index probe
 -- per shard. The scan runs backwards, because deleted rows gather at the front.
 --
--- It also advances the starts of all scans, so that released sweepers do that too.
+-- It also advances the starts of all scans.
 CREATE OR REPLACE FUNCTION queen.log_staged_probe_v1(OUT r_shards SMALLINT[], OUT r_delayed_ms BIGINT, OUT r_schedule_ms BIGINT)
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan

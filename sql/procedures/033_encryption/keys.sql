@@ -6,8 +6,8 @@
 --
 -- Locks: a row of log_segment_keys is written only under the lock of its partition.
 
--- Deletes the row of log_segment_keys that names a deleted segment. As a trigger, it also covers
--- cascades and the maintainers of generation 5.
+-- Deletes the row of log_segment_keys that names a deleted segment. As a trigger, it covers
+-- every kind of deletion.
 CREATE OR REPLACE FUNCTION queen.log_forget_segment_key_v1()
 RETURNS TRIGGER
 LANGUAGE plpgsql

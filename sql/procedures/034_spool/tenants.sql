@@ -70,9 +70,6 @@ END
 $$;
 
 -- Lists the spools that contain messages of some tenants, or that have neither stopped nor confirmed the opposite after p_since.
---
--- Brokers before generation 7 do not report. They are listed with the nil UUID, with or without a spool, if they have written
--- metrics in the last three minutes. Only their samples lack the member 'forwarding'.
 CREATE OR REPLACE FUNCTION queen.spools_holding_v1(p_tenants UUID[], p_since TIMESTAMPTZ)
 RETURNS TABLE (r_id UUID, r_broker TEXT, r_messages BIGINT, r_reported_at TIMESTAMPTZ)
 LANGUAGE sql STABLE
@@ -83,11 +80,5 @@ AS $$
              WHERE m.key::UUID = ANY (p_tenants) OR m.key = '00000000-0000-0000-0000-000000000000') AS spooled (n)
     WHERE r.installation IS NOT DISTINCT FROM (queen.spool_cell_v1()).r_installation
       AND (spooled.n > 0 OR NOT (r.stopped OR r.up_to_date AND r.reported_at > p_since))
-    UNION ALL
-    SELECT '00000000-0000-0000-0000-000000000000', newest.hostname, 0, newest.captured_at
-    FROM (SELECT DISTINCT ON (m.hostname, m.port) m.hostname, m.captured_at, m.metrics FROM queen.system_metrics AS m
-          WHERE m.service = 'broker' AND m.captured_at > now() - INTERVAL '3 minutes'
-          ORDER BY m.hostname, m.port, m.captured_at DESC) AS newest
-    WHERE NOT newest.metrics ? 'forwarding'
     ORDER BY 2, 1
 $$;

@@ -23,6 +23,7 @@ acl (object, privileges) AS (
     UNION ALL SELECT oid::regclass::text, coalesce(relacl, acldefault(CASE relkind WHEN 'S' THEN 's' ELSE 'r' END::"char", relowner)) FROM rel WHERE relkind <> 'i'
     UNION ALL SELECT a.attrelid::regclass || '.' || a.attname, a.attacl FROM pg_attribute AS a JOIN rel ON rel.oid = a.attrelid
     UNION ALL SELECT oid::regprocedure::text, coalesce(proacl, acldefault('f', proowner)) FROM fun
+    UNION ALL SELECT t.oid::regtype::text, coalesce(t.typacl, acldefault('T', t.typowner)) FROM pg_type AS t JOIN space AS n ON n.oid = t.typnamespace WHERE t.typtype = 'd'
     UNION ALL SELECT format('new objects of kind %s in %s', defaclobjtype, defaclnamespace::regnamespace), defaclacl FROM pg_default_acl
 )
 SELECT ARRAY(
@@ -76,9 +77,9 @@ func TestEveryUpgradeEndsWithTheCatalogueOfANewDatabase(t *testing.T) {
 	fresh := harness.NewDatabaseFor(t, false)
 	current.Migrate(t, fresh, true)
 	want := catalogue(t, fresh)
-	requireUpgrades := func(t *testing.T, db *harness.Database) {
+	requireUpgrades := func(t *testing.T, db *harness.Database, nameRole bool) {
 		t.Helper()
-		current.Migrate(t, db, true)
+		current.Migrate(t, db, nameRole)
 		requireCompatible(t, catalogueBreaks(want, catalogue(t, db)))
 	}
 
@@ -91,9 +92,10 @@ func TestEveryUpgradeEndsWithTheCatalogueOfANewDatabase(t *testing.T) {
 		restored := restoreDump(t, db)
 		require.Zero(t, harness.Value[int](t, restored, `SELECT count(*) FROM queen.schema_files`))
 
-		t.Run("in place", func(t *testing.T) { requireUpgrades(t, db) })
+		// The migrations must grant the runtime role what is new, even if nobody names it.
+		t.Run("in place", func(t *testing.T) { requireUpgrades(t, db, false) })
 		t.Run("from a dump", func(t *testing.T) {
-			requireUpgrades(t, restored)
+			requireUpgrades(t, restored, true)
 			b := current.StartBroker(t, restored)
 			s.requireMessages(t, b)
 			requireCursors(t, b)
@@ -105,20 +107,21 @@ func TestEveryUpgradeEndsWithTheCatalogueOfANewDatabase(t *testing.T) {
 		for _, released := range releases {
 			released.Migrate(t, db, true)
 		}
-		requireUpgrades(t, db)
+		requireUpgrades(t, db, true)
 	})
 }
 
 func TestPlantedChangesOfTheCatalogueAreFound(t *testing.T) {
 	t.Parallel()
 	db := harness.NewDatabase(t)
-	db.Exec(t, `CREATE SCHEMA queen; CREATE TABLE queen.t (a INT, b TEXT); CREATE SEQUENCE queen.s;
+	db.Exec(t, `CREATE SCHEMA queen; CREATE TABLE queen.t (a INT, b TEXT); CREATE SEQUENCE queen.s; CREATE DOMAIN queen.d AS TEXT;
 		CREATE FUNCTION queen.f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN END'`)
 	for _, change := range []string{
 		`ALTER TABLE queen.t ALTER a SET DEFAULT 1`, `ALTER TABLE queen.t ALTER b SET STORAGE EXTERNAL`, `ALTER TABLE queen.t ADD CHECK (a > 0)`,
 		`ALTER TABLE queen.t SET (fillfactor = 50)`, `ALTER TABLE queen.t SET (toast.autovacuum_enabled = off)`, `CREATE INDEX ON queen.t (a)`,
 		`ALTER SEQUENCE queen.s CACHE 5`, `CREATE TRIGGER g AFTER DELETE ON queen.t EXECUTE FUNCTION queen.f()`, `ALTER FUNCTION queen.f SET jit = off`,
 		`GRANT SELECT ON queen.t TO PUBLIC`, `REVOKE ALL ON FUNCTION queen.f FROM PUBLIC`, `GRANT USAGE ON SCHEMA queen TO PUBLIC`,
+		`REVOKE ALL ON DOMAIN queen.d FROM PUBLIC`,
 	} {
 		before := catalogue(t, db)
 		db.Exec(t, change)
