@@ -80,6 +80,8 @@ func (v version) neededFunctions(t *testing.T, db *harness.Database) []function 
 	for _, service := range services {
 		names = append(names, v.source(t, service).find(`\bqueen(?:_streams)?\.(\w+)\(`)...)
 	}
+	// The source of 0.4.0 has a call of this function, but none of its services reaches it.
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "log_hotlist_recent_v1" })
 	required := requiredNames(t)["function"]
 	return slices.DeleteFunc(functions(t, db), func(f function) bool {
 		_, name, _ := strings.Cut(f.Name, ".")
