@@ -57,9 +57,6 @@ GO_TEST := go test -vet=off -timeout 20m
 # Few tests of the end-to-end suite run a load, so many run at once.
 TEST_SUITES = $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -parallel 12 $(SUITES)
 
-# Settings that disable an optimization. No response may depend on them.
-SWITCHES := QUEEN_HOTLIST=0 QUEEN_ACK_FUSION=0 QUEEN_ACK_REGISTRY=0 QUEEN_DEDUP_CACHE=0 QUEEN_POP_FUSION=0 QUEEN_HTTP_FAST_PATH=0 QUEEN_KV_FLIGHTS=-1
-
 # The part of the end-to-end suite that `make test-cluster` repeats with three brokers, tokens and tenants.
 CLUSTER_TESTS := Client|ConsumeLoop|Consumers|ManualAcks|LateAck|FiftyRequests|UnderConcurrentLoad|TransactionResults|TransactionAcksUpdates
 
@@ -319,13 +316,10 @@ test-failover: test-binaries ## Install Patroni and etcd, fail over repeatedly u
 	QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -timeout 45m -v -run Patroni $(FAILOVER_SUITE)
 
 .PHONY: test-engine
-test-engine: test-binaries ## Run the end-to-end suite with three brokers, with tokens and tenants, and with each optimization switched off
+test-engine: test-binaries ## Run the end-to-end suite with three brokers, with tokens and tenants, and with encryption too
 	QUEEN_TEST_BROKERS=3 $(TEST_SUITES)
 	QUEEN_TEST_AUTH=1 $(TEST_SUITES)
 	@$(MAKE) --no-print-directory test-secured
-	@for switch in $(SWITCHES); do echo "end-to-end suite with $$switch"; \
-		QUEEN_TEST_BROKER_ENV=$$switch $(TEST_SUITES) || exit 1; done
-	QUEEN_TEST_BROKERS=3 QUEEN_TEST_BROKER_ENV="$(SWITCHES)" $(TEST_SUITES)
 
 .PHONY: test-secured
 test-secured: test-binaries # Run the end-to-end suite and the model on three brokers with tokens, tenants and encryption (ARGS="-run Model")

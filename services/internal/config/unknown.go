@@ -74,9 +74,11 @@ const (
 func WarnUnknown(ctx context.Context, log *slog.Logger, environ []string, specs ...any) {
 	known := knownVariables(specs)
 	instead := map[string]string{}
-	for _, u := range FindUnknown(environ, ownPrefix, specs...) {
-		if !strings.HasPrefix(u.Name, testPrefix) {
-			instead[u.Name] = u.Hint
+	for _, prefix := range []string{ownPrefix, "POP_WAIT_", "FILE_BUFFER_"} {
+		for _, u := range FindUnknown(environ, prefix, specs...) {
+			if !strings.HasPrefix(u.Name, testPrefix) {
+				instead[u.Name] = u.Hint
+			}
 		}
 	}
 	for name, value := range unread(environ, known) {

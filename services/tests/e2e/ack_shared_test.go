@@ -16,7 +16,7 @@ import (
 
 func startCountingAcks(t *testing.T, env ...string) *harness.Installation {
 	t.Helper()
-	return harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: append(env, "QUEEN_ACK_FUSION=1")})
+	return harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: env})
 }
 
 // ackTransactions returns how many transactions f causes for acks and dead letters, including reads.
@@ -42,7 +42,7 @@ func countInGroup(t *testing.T, s *harness.Installation, table, group, condition
 
 func TestFailingManyPartitionsTakesFewTransactions(t *testing.T) {
 	t.Parallel()
-	s := startCountingAcks(t, "QUEEN_HOTLIST=0")
+	s := startCountingAcks(t)
 	many := longtest.Pick(260, 1000)
 	pushSpread(t, s.Broker, "q", many, 2)
 	const passed = "committed = 0 AND worker_id IS NULL"
@@ -87,7 +87,7 @@ func TestFailingManyPartitionsTakesFewTransactions(t *testing.T) {
 
 func TestALockedOrBadPartitionDoesNotFailTheOtherAcks(t *testing.T) {
 	t.Parallel()
-	s := startCountingAcks(t, "QUEEN_HOTLIST=0")
+	s := startCountingAcks(t)
 	pushSpread(t, s.Broker, "q", 100, 1)
 	acks := popPartitions(t, s, "g", 100).Acks("dlq")
 	acks[10].Status, acks[20].Error, acks[30].LeaseID = "failed", "bad", "another"
@@ -117,7 +117,7 @@ func TestALockedOrBadPartitionDoesNotFailTheOtherAcks(t *testing.T) {
 
 func TestALongSearchStaysOutOfSharedAcks(t *testing.T) {
 	t.Parallel()
-	s := startCountingAcks(t, "QUEEN_HOTLIST=0")
+	s := startCountingAcks(t)
 	pushSpread(t, s.Broker, "q", 3, 300)
 	s.AckOK(t, "g", popPartitions(t, s, "g", 3).Acks("completed")...)
 	pushSpread(t, s.Broker, "q", 3, 1)
@@ -131,7 +131,7 @@ func TestALongSearchStaysOutOfSharedAcks(t *testing.T) {
 
 // It runs alone, because the large payloads must be stored and then repeated within the deadline of an ack.
 func TestSharedDeadLettersKeepTheirContent(t *testing.T) {
-	s := startCountingAcks(t, "QUEEN_HOTLIST=0", "QUEEN_ENCRYPTION_KEY="+strings.Repeat("5a", 32))
+	s := startCountingAcks(t, "QUEEN_ENCRYPTION_KEY="+strings.Repeat("5a", 32))
 	large := `"` + strings.Repeat("x", 4<<20) + `"`
 	payloads := []string{`null`, `"\u0000"`, `1e999999`, `{"$raw":"aGk="}`, strings.Repeat("9", 140_000), large, `1`}
 	for i, payload := range payloads {

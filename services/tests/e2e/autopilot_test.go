@@ -14,12 +14,6 @@ import (
 // autopilot has a long lease, so that no test is slow enough to get a smaller batch.
 const autopilot = "consumerGroup=g&autopilot=true&leaseSeconds=600"
 
-// startAutopilot starts a broker with the hot list, which autopilot needs.
-func startAutopilot(t *testing.T, env ...string) *harness.Broker {
-	t.Helper()
-	return harness.StartOne(t, append([]string{"QUEEN_HOTLIST=1"}, env...)...)
-}
-
 // pushSpread pushes the same number of messages to each of n partitions.
 func pushSpread(t *testing.T, b *harness.Broker, q string, n, each int) {
 	t.Helper()
@@ -34,7 +28,7 @@ func pushSpread(t *testing.T, b *harness.Broker, q string, n, each int) {
 
 func TestAutopilotChoosesOnlyWhatIsOmitted(t *testing.T) {
 	t.Parallel()
-	b := startAutopilot(t)
+	b := harness.StartOne(t)
 	for name, c := range map[string]struct {
 		partitions, each  int
 		query             string
@@ -67,7 +61,7 @@ func TestAutopilotChoosesOnlyWhatIsOmitted(t *testing.T) {
 
 func TestAutopilotIsIgnoredOutsideAGroupsPopOfAQueue(t *testing.T) {
 	t.Parallel()
-	b, q := startAutopilot(t), queueName(t)
+	b, q := harness.StartOne(t), queueName(t)
 	b.Configure(t, q, fmt.Sprintf(`{"namespace":%q}`, q))
 	pushSpread(t, b, q, 3, 150)
 	b.AckOK(t, "stored", b.Pop(t, q, "consumerGroup=stored&conflation=true&partitions=1").Acks("completed")...)
@@ -87,27 +81,9 @@ func TestAutopilotIsIgnoredOutsideAGroupsPopOfAQueue(t *testing.T) {
 	b.Pop(t, q+"-empty", autopilot).RequireEmpty(t)
 }
 
-func TestAutopilotFollowsTheBrokersSettings(t *testing.T) {
-	t.Parallel()
-	for setting, want := range map[string]any{
-		"QUEEN_POP_AUTOPILOT=off": nil, "QUEEN_HOTLIST=0": nil,
-		"QUEEN_POP_AUTOPILOT_BATCH=30": object{"partitions": 30.0, "batch": 30.0},
-		"QUEEN_HTTP_FAST_PATH=0":       object{"partitions": 100.0, "batch": 100.0},
-	} {
-		t.Run(setting, func(t *testing.T) {
-			t.Parallel()
-			b, q := startAutopilot(t, setting), queueName(t)
-			pushSpread(t, b, q, 120, 1)
-			p := b.Pop(t, q, autopilot)
-			require.Equal(t, want, p.Object(t)["autopilot"])
-			require.Equal(t, want == nil, len(p.Messages) == 1)
-		})
-	}
-}
-
 func TestAutopilotSharesPartitionsAmongWaitingPops(t *testing.T) {
 	t.Parallel()
-	b, q := startAutopilot(t), queueName(t)
+	b, q := harness.StartOne(t), queueName(t)
 	b.Configure(t, q, `{}`)
 	ctx, hangUp := context.WithCancel(t.Context())
 	defer hangUp()
@@ -123,8 +99,8 @@ func TestAutopilotSharesPartitionsAmongWaitingPops(t *testing.T) {
 
 func TestAutopilotDrainsManyPartitionsThroughTwoBrokers(t *testing.T) {
 	t.Parallel()
-	first, q := startAutopilot(t), queueName(t)
-	brokers := []*harness.Broker{first, first.Sibling(t, "QUEEN_HOTLIST=1")}
+	first, q := harness.StartOne(t), queueName(t)
+	brokers := []*harness.Broker{first, first.Sibling(t)}
 	const total = 2000
 	pushSpread(t, first, q, total, 1)
 	seen, pops := make(map[string]bool), 0
@@ -143,7 +119,7 @@ func TestAutopilotDrainsManyPartitionsThroughTwoBrokers(t *testing.T) {
 
 func TestAutopilotGivesASlowGroupLessUntilItIsFastAgain(t *testing.T) {
 	t.Parallel()
-	b, q := startAutopilot(t), queueName(t)
+	b, q := harness.StartOne(t), queueName(t)
 	b.Configure(t, q, `{"leaseTime":4}`)
 	pushSpread(t, b, q, 300, 1)
 	const query = "consumerGroup=g&autopilot=true&wait=true&timeout=30000"

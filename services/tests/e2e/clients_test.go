@@ -112,7 +112,7 @@ func TestJavaScriptSingleAckAndBatchOfOne(t *testing.T) {
 
 func TestJavaScriptAutopilotOmitsBatchAndPartitions(t *testing.T) {
 	t.Parallel()
-	b, q := startAutopilot(t), queueName(t)
+	b, q := harness.StartOne(t), queueName(t)
 	b.PushTogether(t, q, "p1", 3)
 	b.PushTogether(t, q, "p2", 3)
 	a := send(t, b, asJS(), "GET", "/api/v1/pop/queue/"+q+"?wait=true&timeout=30000&consumerGroup=g&autopilot=true", "")

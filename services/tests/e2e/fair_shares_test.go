@@ -41,7 +41,7 @@ func (o operator) sharesServed(pops int) map[string]int {
 
 func TestSharesAreServedByTheirWeights(t *testing.T) {
 	t.Parallel()
-	b := harness.Start(t, "QUEEN_HOTLIST=true")
+	b := harness.Start(t)
 	o := operator{t, b, "jobs", "g"}
 	b.Configure(t, o.queue, `{"fairnessSeparator":"/","fairnessWeights":{"vip":"10"}}`)
 	o.b.Pop(t, o.queue, o.query("wait=true&timeout=500")).RequireEmpty(t)
@@ -60,7 +60,7 @@ func TestSharesAreServedByTheirWeights(t *testing.T) {
 // A worker with slow handlers takes a batch, handles the first messages and hands the others back.
 func TestAShareIsNotChargedForWhatAWorkerHandsBack(t *testing.T) {
 	t.Parallel()
-	b := harness.StartOne(t, "QUEEN_HOTLIST=true")
+	b := harness.StartOne(t)
 	o := operator{t, b, "jobs", "g"}
 	b.Configure(t, o.queue, `{"fairnessSeparator":"/"}`)
 	o.fillShare("flat", 500)
@@ -82,7 +82,7 @@ func TestAShareIsNotChargedForWhatAWorkerHandsBack(t *testing.T) {
 
 func TestAMetricCountsTheSharesWithMessages(t *testing.T) {
 	t.Parallel()
-	b := harness.StartOne(t, "QUEEN_HOTLIST=true")
+	b := harness.StartOne(t)
 	o := operator{t, b, "jobs", "g"}
 	b.Configure(t, o.queue, `{"fairnessSeparator":"/"}`)
 	o.fillShare("a", 3)

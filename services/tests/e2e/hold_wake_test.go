@@ -30,7 +30,7 @@ func retryIn(t *testing.T, b *harness.Broker, p harness.Popped, delay time.Durat
 // The parked pops do not poll, so only a hint or a timer can serve them before their timeout.
 func TestAHeldPartitionReachesAPopOnAnotherBrokerWithoutPolling(t *testing.T) {
 	t.Parallel()
-	m := startMeshed(t, 2, append([]string{"QUEEN_HOTLIST=0"}, slowPolling...)...)
+	m := startMeshed(t, 2, slowPolling...)
 	one, other := m.brokers[0], m.brokers[1]
 	const hold = 300 * time.Millisecond
 	for route := range 3 {
@@ -103,7 +103,7 @@ func TestABrokerThatMissedTheAckClaimsAWaitingPartitionOnlyWhenItIsDue(t *testin
 
 func TestPushesToAPausedGroupCauseNoClaimEach(t *testing.T) {
 	t.Parallel()
-	b := harness.StartOne(t, "QUEEN_HOTLIST=1")
+	b := harness.StartOne(t)
 	const q, pushes = "held", 40
 	b.Pop(t, q, "consumerGroup=g").RequireEmpty(t)
 	postOK(t, b, "/api/v1/consumer-groups/g/queues/held/pause", "")

@@ -40,7 +40,7 @@ const (
 
 func TestLogs(t *testing.T) {
 	t.Parallel()
-	b := harness.StartOne(t, "QUEEN_LOG_JSON=true", "QUEEN_LOG_RATES_MS=1", "QUEEN_LOG_TOPN_QUEUES=1", "LOG_LEVEL=debug",
+	b := harness.StartOne(t, "QUEEN_LOG_JSON=true", "QUEEN_LOG_RATES_MS=1", "LOG_LEVEL=debug",
 		"QUEEN_SYNC_SECRET="+password, "OTEL_EXPORTER_OTLP_HEADERS=authorization="+password, "OTEL_TRACES_EXPORTER=none")
 	q, busy := queueName(t), queueName(t)+"-busy"
 
@@ -70,7 +70,7 @@ func TestLogs(t *testing.T) {
 		require.Contains(t, []any{q, busy}, line["queue"])
 	}
 	log := b.Log()
-	require.LessOrEqual(t, len(lines(t, log, "queue rates")), len(lines(t, log, "rates")), "one queue a line")
+	require.LessOrEqual(t, len(lines(t, log, "queue rates")), 2*len(lines(t, log, "rates")), "one line for each queue")
 
 	// An idle broker logs no rates.
 	quiet := time.Now().Add(2500 * time.Millisecond)

@@ -112,7 +112,7 @@ func TestMaxSizeBoundsStreamSinks(t *testing.T) {
 
 func TestMaxSizeKeepsTenantsApartAndRejectsNothingAccepted(t *testing.T) {
 	t.Parallel()
-	s, dir := startSpooling(t, harness.Setup{Sweepers: 1, Env: append(harness.TenancyByClaim(), "FILE_BUFFER_FLUSH_MS=10")})
+	s, dir := startSpooling(t, harness.Setup{Sweepers: 1, Env: harness.TenancyByClaim()})
 	a, other := s.WithToken(harness.DefaultTenant), s.WithToken("bbbbbbbb-0000-4000-8000-000000000002")
 	stored := func() int {
 		return harness.Value[int](t, s.DB, `SELECT sum(last_offset + 1) FROM queen.log_partitions p

@@ -12,8 +12,7 @@ import (
 
 func TestAPopClaimsUpToAThousandPartitions(t *testing.T) {
 	t.Parallel()
-	b, q := harness.StartOne(t, "QUEEN_HOTLIST=1"), queueName(t)
-	searching := b.Sibling(t, "QUEEN_HOTLIST=0")
+	b, q := harness.StartOne(t), queueName(t)
 	b.Configure(t, q, fmt.Sprintf(`{"namespace":%q,"leaseTime":600}`, q))
 	limits := map[int]int{999: 999, 1001: 1000, 0: 1000}
 	for asked := range limits { // these groups then pop from the hot list
@@ -28,7 +27,7 @@ func TestAPopClaimsUpToAThousandPartitions(t *testing.T) {
 			return fmt.Sprintf("batch=5000&partitions=%d&consumerGroup=%s%[1]d", asked, group)
 		}
 		require.Len(t, b.Pop(t, q, query("listed")).Partitions(), want, "from the hot list, %d asked", asked)
-		require.Len(t, searching.Pop(t, q, query("searched")).Partitions(), want, "from the database, %d asked", asked)
+		require.Len(t, b.Pop(t, q, query("searched")).Partitions(), want, "from the search of a new group, %d asked", asked)
 		require.Len(t, b.Discover(t, query("labelled")+"&namespace="+q).Partitions(), want, "by label, %d asked", asked)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -35,13 +34,10 @@ func TestLogBehavesLikeTheModel(t *testing.T) {
 	checkModel(t, harness.Start(t), false)
 }
 
-// The same check runs with a random subset of the optimizations switched off, and the broker killed.
-func TestLogBehavesLikeTheModelWithSwitchesOff(t *testing.T) {
+// The same check runs while the broker is killed and restarted.
+func TestLogBehavesLikeTheModelAcrossKills(t *testing.T) {
 	t.Parallel()
-	rng, seed := harness.Seeded(t)
-	off := slices.DeleteFunc(switches(), func(string) bool { return rng.IntN(2) == 0 })
-	t.Logf("seed %d, %s", seed, strings.Join(off, " "))
-	checkModel(t, harness.StartOne(t, off...), true)
+	checkModel(t, harness.StartOne(t), true)
 }
 
 // A restarted broker misses hints until it has joined the mesh again, so rescans must come well
@@ -49,11 +45,6 @@ func TestLogBehavesLikeTheModelWithSwitchesOff(t *testing.T) {
 func TestLogBehavesLikeTheModelAcrossThreeBrokers(t *testing.T) {
 	t.Parallel()
 	checkModel(t, harness.StartSetup(t, harness.Setup{Brokers: 3, Env: []string{"QUEEN_HOTLIST_RESEED_MS=2000"}}).Broker, true)
-}
-
-// switches returns the settings that disable optimizations. No response may depend on them.
-func switches() []string {
-	return []string{"QUEEN_HOTLIST=0", "QUEEN_ACK_FUSION=0", "QUEEN_ACK_REGISTRY=0", "QUEEN_DEDUP_CACHE=0"}
 }
 
 // checkModel runs the sequences. With kills, each one kills and restarts a broker halfway, and in

@@ -135,7 +135,7 @@ func TestPushIsNotStoredAgainWhenTheSearchForItArrivesLate(t *testing.T) {
 
 func TestSpoolDoesNotStoreAgainWhatMayHaveBeenDeleted(t *testing.T) {
 	t.Parallel()
-	s, dir := startSpooling(t, harness.Setup{Proxy: true, Env: []string{"FILE_BUFFER_FLUSH_MS=10", "QUEEN_PUSH_DEADLINE_MS=600000"}})
+	s, dir := startSpooling(t, harness.Setup{Proxy: true, Env: []string{"QUEEN_PUSH_DEADLINE_MS=600000"}})
 	b := s.Broker
 	failed := func() []string { return spoolFiles(t, filepath.Join(dir, "failed")) }
 	for rejected, deleted := range []string{"sidecar", "both"} {

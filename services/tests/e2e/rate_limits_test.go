@@ -266,7 +266,7 @@ func TestConflationUnderALimitDeliversTheNewestMessage(t *testing.T) {
 func TestWaitingPopsOfThreeBrokersKeepToTheRate(t *testing.T) {
 	t.Parallel()
 	const messages = 60
-	for name, env := range map[string][]string{"default": nil, "no forwarding": {"QUEEN_FORWARDING=false"}, "no hot list": {"QUEEN_HOTLIST=false"}} {
+	for name, env := range map[string][]string{"default": nil, "no forwarding": {"QUEEN_FORWARDING=false"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := harness.StartSetup(t, harness.Setup{Brokers: 3, Env: env})

@@ -34,7 +34,7 @@ func awaitSharedCommit(t *testing.T, db *harness.Database, leases int, deliver f
 
 func TestAMessageIsLeasedByTheCommitThatStoresIt(t *testing.T) {
 	t.Parallel()
-	b := harness.StartOne(t, "QUEEN_HOTLIST=1", "QUEEN_POP_FUSION=1", harness.AllowReceivers, "QUEEN_ENCRYPTION_KEY="+strings.Repeat("5a", 32))
+	b := harness.StartOne(t, harness.AllowReceivers, "QUEEN_ENCRYPTION_KEY="+strings.Repeat("5a", 32))
 	for name, tt := range map[string]struct {
 		options string
 		fresh   bool
@@ -149,7 +149,7 @@ func TestARoundServesTheOthersOfARequestThatCannotProceed(t *testing.T) {
 
 func TestIdleGroupsAddNoQueries(t *testing.T) {
 	t.Parallel()
-	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: []string{"QUEEN_HOTLIST=1"}})
+	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
 	const queues, groups = 20, 5
 	var pops []*parked
 	for n := range queues * groups {

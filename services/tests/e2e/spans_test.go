@@ -40,7 +40,6 @@ func TestTraces(t *testing.T) {
 	c := harness.StartCollector(t)
 	b := harness.StartOne(t, slices.Concat(c.Env(), []string{
 		"OTEL_TRACES_SAMPLER=parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG=0",
-		"QUEEN_ACK_FUSION=1", "QUEEN_ACK_REGISTRY=1", // without them an ack has no flush span to link to
 	})...)
 	call := func(t *testing.T, n int, method, path string, body any) (trace string, response harness.Response) {
 		t.Helper()

@@ -19,7 +19,7 @@ import (
 //nolint:tparallel // the cases share one broker
 func TestSpoolStoresOnceWhateverTheConnectionDoes(t *testing.T) {
 	t.Parallel()
-	s, dir := startSpooling(t, harness.Setup{Proxy: true, Env: []string{"FILE_BUFFER_FLUSH_MS=10", "QUEEN_PUSH_DEADLINE_MS=600000"}})
+	s, dir := startSpooling(t, harness.Setup{Proxy: true, Env: []string{"QUEEN_PUSH_DEADLINE_MS=600000"}})
 	b, c := s.Broker, s.Client
 	const q = "once"
 	b.Configure(t, q, `{"dedupWindowSeconds":0}`)

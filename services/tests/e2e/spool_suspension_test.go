@@ -30,7 +30,7 @@ func startTenantSpool(t *testing.T) *tenantSpool {
 	t.Helper()
 	s := &tenantSpool{id: uuid.NewString()}
 	s.Installation, s.dir = startSpooling(t, harness.Setup{Proxy: true, Env: append(harness.TenancyByHeader(),
-		spoolKey, "FILE_BUFFER_FLUSH_MS=10", "FILE_BUFFER_EVENTS_PER_FILE=10", "QUEEN_SERVER_ID=spooler")})
+		spoolKey, "FILE_BUFFER_EVENTS_PER_FILE=10", "QUEEN_SERVER_ID=spooler")})
 	s.tenant, s.other = s.WithTenantHeader(s.id), s.WithTenantHeader(harness.DefaultTenant)
 	s.tenant.Configure(t, "q", `{"dedupWindowSeconds":0}`)
 	s.other.Configure(t, "q", `{"dedupWindowSeconds":0}`)

@@ -72,7 +72,7 @@ func payloadsOf(t *testing.T, b *harness.Broker, queue, partition string) []stri
 //nolint:tparallel // the cases share one broker
 func TestSpoolDuringMaintenance(t *testing.T) {
 	t.Parallel()
-	s, dir := startSpooling(t, harness.Setup{Env: []string{"FILE_BUFFER_MAX_BYTES=100000", "FILE_BUFFER_FLUSH_MS=10"}})
+	s, dir := startSpooling(t, harness.Setup{Env: []string{"FILE_BUFFER_MAX_BYTES=100000"}})
 	b, c := s.Broker, s.Client
 	resume := func(t *testing.T) {
 		t.Helper()

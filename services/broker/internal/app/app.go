@@ -244,9 +244,7 @@ func (a *App) onDatabase() *lifecycle.Group {
 	}.Run})
 	g.Add(lifecycle.Component{Name: "rates", Run: a.newRates().Run})
 	g.Add(a.core.Mesh.Component(&a.core.Announcer.Local))
-	if a.core.HotList != nil {
-		g.Add(lifecycle.Component{Name: "hot list", Run: a.core.HotList.Run})
-	}
+	g.Add(lifecycle.Component{Name: "hot list", Run: a.core.HotList.Run})
 	g.Add(lifecycle.Component{Name: "pops", Run: a.core.Pops.Run})
 	g.Add(lifecycle.Component{Name: "poller", Run: a.poll})
 	if s := a.spool; s != nil {

@@ -84,7 +84,7 @@ func (a *App) buildAPI() (_ *httpapi.API, err error) {
 		}
 	}
 	api := httpapi.New(httpapi.Config{
-		Addr: cfg.Server.Addr(), FastPath: cfg.Server.FastPath, PropagateTrace: cfg.Server.PropagateTrace, PopDefaults: c.Messages.PopDefaults,
+		Addr: cfg.Server.Addr(), FastPath: true, PropagateTrace: cfg.Server.PropagateTrace, PopDefaults: c.Messages.PopDefaults,
 	}, deps)
 	a.server = api.Server
 	if files := cfg.TLS; files.On() {

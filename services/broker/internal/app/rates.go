@@ -15,11 +15,14 @@ import (
 
 // newRates builds the reporter of the periodic statistics in the log.
 func (a *App) newRates() *rates.Reporter {
-	r := rates.New(a.cfg.Rates.Config, a.log, a.traffic, a.db.Rates, a.core.Admission.Rates)
+	r := rates.New(a.cfg.Rates, a.log, a.traffic, a.db.Rates, a.core.Admission.Rates)
 	r.Detail(func(ctx context.Context, _ time.Duration) { a.logSizes(ctx) })
 	r.Detail(func(ctx context.Context, elapsed time.Duration) { a.logQueues(ctx, elapsed) })
 	return r
 }
+
+// loggedQueues is how many of the busiest queues get a line of their own.
+const loggedQueues = 10
 
 // percentiles are the names of quantiles in the log.
 var percentiles = map[string]string{"0.5": "p50", "0.99": "p99"}
@@ -53,7 +56,7 @@ func (a *App) logSizes(ctx context.Context) {
 
 // logQueues logs the rates of the busiest queues.
 func (a *App) logQueues(ctx context.Context, elapsed time.Duration) {
-	for _, t := range a.core.Counters.Busiest(a.cfg.Rates.TopQueues) {
+	for _, t := range a.core.Counters.Busiest(loggedQueues) {
 		attrs := []slog.Attr{
 			slog.String(logging.KeyQueue, t.Key.Name()),
 			slog.Float64(logging.KeyPushRate, rates.PerSecond(t.Pushed, elapsed)), slog.Float64(logging.KeyPopRate, rates.PerSecond(t.Popped, elapsed)),

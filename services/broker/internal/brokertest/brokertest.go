@@ -49,16 +49,9 @@ func Quotas(cfg limits.QuotaConfig, db limits.QuotaStore, log *slog.Logger) *lim
 	return limits.NewQuotas(all, db, noop.Meter{}, log)
 }
 
-// Pops returns a configuration for pops that are not throttled, and have a pending gate only if flow has it.
-func Pops(flow config.Flow) *config.Config {
-	cfg := Defaults(config.Config{Flow: flow})
-	cfg.Flow.PendingGate, cfg.PopFusion.MaxPace = flow.PendingGate, 0
-	cfg.Flow.SegmentCacheMB = max(cfg.Flow.SegmentCacheMB, 0) // -1 stands for no cache
-	return &cfg
-}
-
-// KV is like Defaults, and also chooses a concurrency.
-func KV(cfg config.KV) config.KV {
-	cfg.Concurrency = cmp.Or(cfg.Concurrency, 12)
-	return Defaults(cfg)
+// Pops is like Defaults for the configuration of pops. A SegmentCacheMB of -1 stands for no cache.
+func Pops(flow config.Flow) config.Flow {
+	flow = Defaults(flow)
+	flow.SegmentCacheMB = max(flow.SegmentCacheMB, 0)
+	return flow
 }

@@ -2,11 +2,9 @@ package brokertest
 
 import (
 	"context"
-	"time"
 
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/internal/store"
@@ -17,6 +15,8 @@ type RoundStore struct {
 	Push  func(ctx context.Context, segments []store.PushSegment, wait store.LockWait) ([]store.PushVerdict, error)
 	Ack   func(ctx context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error)
 	Claim func(ctx context.Context, claims []*round.Claim) error
+	// DeclinesAcks has rounds leave every ack to a transaction of its own, so that Ack sees it once.
+	DeclinesAcks bool
 }
 
 // Commit implements round.Store.
@@ -24,7 +24,9 @@ func (s RoundStore) Commit(ctx context.Context, w *round.Work) (err error) {
 	if len(w.Segments) > 0 {
 		w.Verdicts, err = s.Push(ctx, w.Segments, store.SkipLocked)
 	}
-	if len(w.Acks) > 0 && err == nil {
+	if s.DeclinesAcks {
+		w.Acked = make([]bool, len(w.Acks))
+	} else if len(w.Acks) > 0 && err == nil {
 		var outcomes []store.AckOutcome
 		outcomes, err = s.Ack(ctx, w.Acks, false)
 		for _, o := range outcomes {
@@ -42,21 +44,7 @@ func (s RoundStore) AckWhole(ctx context.Context, rows []store.AckRow, wait bool
 	return s.Ack(ctx, rows, wait)
 }
 
-// Rounds holds the settings of a round.Runner. Its zero value never waits for more pushes.
-type Rounds struct {
-	Concurrency, BusyPushes int
-	MaxGather               time.Duration
-	AcksAlone               bool
-}
-
-// Config returns a configuration with these settings.
-func (r Rounds) Config() *config.Config {
-	cfg := Defaults(config.Config{})
-	cfg.Fusion.MaxInflight, cfg.Fusion.MaxGather, cfg.Admission.BusyRequests, cfg.Acks.Fusion = r.Concurrency, r.MaxGather, r.BusyPushes, !r.AcksAlone
-	return &cfg
-}
-
-// New returns a Runner without metrics.
-func (r Rounds) New(gate *limits.Admission, s round.Store) *round.Runner {
-	return round.New(r.Config(), round.Deps{Store: s, Admission: gate, Meter: noop.Meter{}})
+// Rounds returns a Runner without metrics, for three rounds at once.
+func Rounds(gate *limits.Admission, s round.Store) *round.Runner {
+	return round.New(3, round.Deps{Store: s, Admission: gate, Meter: noop.Meter{}})
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,12 +36,7 @@ type Config struct {
 	Ops        opsserver.Config
 	Postgres   pgdb.Config
 	Engine     Engine
-	Fusion     Fusion
-	Dedup      Dedup
 	Hotlist    Hotlist
-	PopFusion  PopFusion
-	Autopilot  Autopilot
-	Acks       Acks
 	Admission  limits.AdmissionConfig
 	Flow       Flow
 	KV         KV
@@ -59,7 +53,7 @@ type Config struct {
 	TLS        TLS
 	Encryption encryption.Config
 	Logging    logging.Config
-	Rates      Rates
+	Rates      rates.Config
 	Telemetry  telemetry.Settings
 }
 
@@ -76,8 +70,6 @@ type Server struct {
 	// requests.
 	MaxBodyBytes     int64 `envconfig:"QUEEN_MAX_BODY_BYTES" default:"67108864" between:"1,1_099_511_627_776"`
 	MaxInflightBytes int64 `envconfig:"QUEEN_MAX_INFLIGHT_BYTES" default:"268435456" between:"1,1_099_511_627_776"`
-	// FastPath serves connections that only push, pop and acknowledge with less work.
-	FastPath bool `envconfig:"QUEEN_HTTP_FAST_PATH" default:"true"`
 	// PropagateTrace copies the trace context of a push or a transaction into the headers of its
 	// messages.
 	PropagateTrace bool `envconfig:"QUEEN_PROPAGATE_TRACE" default:"false"`
@@ -102,12 +94,13 @@ type Server struct {
 type Engine struct {
 	PushDeadline time.Duration `envconfig:"QUEEN_PUSH_DEADLINE_MS" default:"10000" between:"1,86_400_000"` // a push keeps trying for this long
 	ZstdLevel    int           `envconfig:"QUEEN_V2_ZSTD_LEVEL" default:"3" between:"1,22"`
-	// PoolReserve is the number of pooled connections that pushes, pops and acks leave to health
-	// checks, settings and listings.
-	PoolReserve int `envconfig:"QUEEN_ADMISSION_POOL_RESERVE" default:"8" between:"0,10000"`
-	// CacheRefresh limits the age of cached queue options. Values above 30 s have no effect. An
-	// announced change applies at once.
-	CacheRefresh time.Duration `envconfig:"QUEEN_CACHE_REFRESH_INTERVAL_MS" default:"60000" between:"1000,86_400_000"`
+	// Rounds limits the rounds that run at once. 0 means the number of processors.
+	Rounds int `envconfig:"QUEEN_V2_FUSION_MAX_INFLIGHT" default:"0" between:"0,1024"`
+	// DedupCacheMB bounds the cache of dedup windows, and AckRegistryMB that of delivered batches, in MiB.
+	DedupCacheMB  int `envconfig:"QUEEN_DEDUP_CACHE_MB" default:"512" between:"1,1_048_576"`
+	AckRegistryMB int `envconfig:"QUEEN_ACK_REGISTRY_MB" default:"64" between:"1,1_048_576"`
+	// CacheRefresh limits the age of cached queue options. An announced change applies at once.
+	CacheRefresh time.Duration `envconfig:"QUEEN_CACHE_REFRESH_INTERVAL_MS" default:"30000" between:"1000,86_400_000" ceiling:"30000"`
 	// Forwarding sends small pushes, claims and acks to the preferred broker of their queue.
 	Forwarding bool `envconfig:"QUEEN_FORWARDING" default:"true"`
 	// QueueDefaults is a JSON object of options, for the new queues of all tenants. If it is empty, the stored ones stay.
@@ -153,16 +146,12 @@ func (c *Config) Forwards() bool { return c.Engine.Forwarding && c.Mesh.On() }
 // Flow configures how consumers wait.
 type Flow struct {
 	// DefaultTimeout applies to a waiting pop that names no timeout.
-	DefaultTimeout  time.Duration `envconfig:"DEFAULT_TIMEOUT" alias:"POP_DEFAULT_TIMEOUT_MS" default:"30000" between:"1,86_400_000"`
+	DefaultTimeout time.Duration `envconfig:"DEFAULT_TIMEOUT" alias:"POP_DEFAULT_TIMEOUT_MS" default:"30000" between:"1,86_400_000"`
+	// The re-checks of a waiting pop begin InitialInterval apart, and back off to MaxInterval.
 	InitialInterval time.Duration `envconfig:"POP_WAIT_INITIAL_INTERVAL_MS" default:"100" between:"1,86_400_000"`
-	// Threshold is the number of empty re-checks before the interval grows.
-	Threshold   int           `envconfig:"POP_WAIT_BACKOFF_THRESHOLD" default:"3" between:"1,1_048_576"`
-	Multiplier  float64       `envconfig:"POP_WAIT_BACKOFF_MULTIPLIER" default:"2.0" between:"1,1000"`
-	MaxInterval time.Duration `envconfig:"POP_WAIT_MAX_INTERVAL_MS" default:"1000" between:"1,86_400_000"`
+	MaxInterval     time.Duration `envconfig:"POP_WAIT_MAX_INTERVAL_MS" default:"1000" between:"1,86_400_000"`
 	// SubscriptionMode is where a group starts if its first pop does not say.
 	SubscriptionMode string `envconfig:"DEFAULT_SUBSCRIPTION_MODE" default:"all" allowed:"all,new"`
-	// PendingGate runs a cheap probe before a parked pop claims again.
-	PendingGate bool `envconfig:"QUEEN_POP_PENDING_GATE" default:"true"`
 	// MaxParked limits the parked pops. Further ones get status 429. The upper bound is roughly what
 	// the ports of one address and the memory allow.
 	MaxParked int `envconfig:"QUEEN_MAX_PARKED_POPS" default:"20000" between:"1,1_000_000"`
@@ -195,18 +184,9 @@ func Load() (*Config, error) {
 	}
 	c.Postgres.ApplicationName = "queen-broker"
 	c.Metrics.Flush, c.Rates.Every = max(c.Metrics.Flush, collector.FlushFloor), max(c.Rates.Every, rates.EveryFloor)
-	c.Admission.Slots = min(c.slots(), cmp.Or(c.Admission.Max, slotsMaxDefault))
+	c.Admission.Slots = limits.SlotsFor(c.Postgres.PoolSize)
 	c.KV.Horizon = c.Timers.Horizon()
 	return c, nil
-}
-
-// slotsMaxDefault applies if QUEEN_ADMISSION_MAX is 0.
-const slotsMaxDefault = 128
-
-// slots returns how many connections pushes, pops and acks may use at once. The reserve never
-// takes more than half of a small pool.
-func (c *Config) slots() int {
-	return c.Postgres.PoolSize - min(c.Engine.PoolReserve, c.Postgres.PoolSize/2)
 }
 
 // RuntimeRoles are the names in RuntimeRole.
@@ -258,13 +238,8 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "server", &c.Server)
 	env.Show(ctx, log, "operations", &c.Ops)
 	env.Show(ctx, log, "postgres", &c.Postgres, c.Postgres.TrustAttrs()...)
-	env.Show(ctx, log, "engine", &c.Engine, slog.Int(logging.KeySlots, c.slots()))
-	env.Show(ctx, log, "fusion", &c.Fusion)
-	env.Show(ctx, log, "dedup", &c.Dedup)
+	env.Show(ctx, log, "engine", &c.Engine, slog.Int(logging.KeySlots, c.Admission.Slots))
 	env.Show(ctx, log, "hotlist", &c.Hotlist)
-	env.Show(ctx, log, "popFusion", &c.PopFusion)
-	env.Show(ctx, log, "autopilot", &c.Autopilot)
-	env.Show(ctx, log, "acks", &c.Acks)
 	env.Show(ctx, log, "admission", &c.Admission)
 	env.Show(ctx, log, "flow", &c.Flow)
 	env.Show(ctx, log, "kv", &c.KV, slog.Int(logging.KeyConnections, c.KVPoolSize()))
@@ -273,6 +248,7 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "ephemeral", &c.Ephemeral)
 	env.Show(ctx, log, "webhooks", &c.Webhooks)
 	env.Show(ctx, log, "sqs", &c.SQS)
+	env.Show(ctx, log, "sink", &c.Sink)
 	env.Show(ctx, log, "browse", &c.Browse)
 	env.Show(ctx, log, "metrics", &c.Metrics)
 	env.Show(ctx, log, "mesh", &c.Mesh, slog.Bool(logging.KeyOn, c.Mesh.On()))
@@ -302,7 +278,7 @@ const (
 // MemoryBytes is the resident memory that a broker with these settings stays within, while its
 // ephemeral queues take the given bytes. The formula counts them as full.
 func (c *Config) MemoryBytes(ephemeral int64) int64 {
-	caches := (int64(c.Dedup.CacheMB) + int64(c.Acks.RegistryMB) + int64(c.Flow.SegmentCacheMB)) * mebibyte
+	caches := (int64(c.Engine.DedupCacheMB) + int64(c.Engine.AckRegistryMB) + int64(c.Flow.SegmentCacheMB)) * mebibyte
 	inflight := c.Server.MaxInflightBytes
 	total := caches + ephemeral + 2*inflight + inflight/8 + int64(c.Flow.MaxParked)*c.ParkedPopBytes() + baseBytes
 	if c.Spool.On() {

@@ -36,40 +36,34 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 	require.Equal(t, &config.Config{
 		Server: config.Server{
 			Port: 6632, BindAddr: "127.0.0.1", ServerID: "pod-1", MaxBodyBytes: 64 << 20, MaxInflightBytes: 256 << 20,
-			FastPath: true, Dashboard: true, ApplySchema: true, BootDBWait: time.Minute, ShutdownTimeout: 25 * time.Second,
+			Dashboard: true, ApplySchema: true, BootDBWait: time.Minute, ShutdownTimeout: 25 * time.Second,
 		},
 		Ops: opsserver.Config{Addr: ":6640"},
 		Postgres: pgdb.Config{
 			Host: "localhost", Port: 5432, User: "postgres", Password: "postgres", Database: "postgres",
 			SSLVerify: true, PoolSize: 40, StatementTimeout: 30000, ApplicationName: "queen-broker",
 		},
-		Engine: config.Engine{PushDeadline: 10 * time.Second, ZstdLevel: 3, PoolReserve: 8, CacheRefresh: time.Minute, Forwarding: true},
-		Fusion: config.Fusion{BundleMax: 128, MaxGather: 10 * time.Millisecond},
-		Dedup:  config.Dedup{Cache: true, CacheMB: 512},
+		Engine: config.Engine{PushDeadline: 10 * time.Second, ZstdLevel: 3, DedupCacheMB: 512, AckRegistryMB: 64, CacheRefresh: 30 * time.Second, Forwarding: true},
 		Hotlist: config.Hotlist{
-			Enabled: true, Reseed: 30 * time.Second, IdleSweep: 5 * time.Minute, WindowBatch: 100,
+			Reseed: 30 * time.Second, WindowBatch: 100,
 		},
-		PopFusion: config.PopFusion{Enabled: true, MaxPace: 20 * time.Millisecond},
-		Autopilot: config.Autopilot{Mode: "on", Batch: 100},
-		Acks:      config.Acks{Registry: true, RegistryMB: 64, Fusion: true, FusionShards: 1},
 		Admission: limits.AdmissionConfig{
-			ShareAck: 0.30, SharePop: 0.40, SharePush: 0.25, ShareMaint: 0.05,
-			MaxWaiting: 4096, BusyRequests: 12, Slots: 32,
+			MaxWaiting: 4096, Slots: 32,
 		},
 		Flow: config.Flow{
-			DefaultTimeout: 30 * time.Second, InitialInterval: 100 * time.Millisecond, Threshold: 3, Multiplier: 2,
-			MaxInterval: time.Second, SubscriptionMode: "all", PendingGate: true,
+			DefaultTimeout: 30 * time.Second, InitialInterval: 100 * time.Millisecond,
+			MaxInterval: time.Second, SubscriptionMode: "all",
 			MaxParked: 20000, SegmentCacheMB: 32,
 		},
 		KV: config.KV{
-			KVLimits: config.KVLimits{MaxValueBytes: 65536, MaxKeyBytes: 512, MaxOps: 256, MaxKeys: 1024}, PrefixLimit: 1000, ShedAfter: 5,
+			KVLimits: config.KVLimits{MaxValueBytes: 65536, MaxKeyBytes: 512, MaxOps: 256, MaxKeys: 1024}, PrefixLimit: 1000,
 			QuotaConfig: limits.QuotaConfig{
 				ReadRate: 200, ReadBurst: 400, WriteRate: 100, WriteBurst: 200, BrokerRate: 2000, MaxTenants: 10000,
-				Refresh: 30 * time.Second, ReleasePercent: 90, HotPercent: 80, Horizon: 90 * 24 * time.Hour,
+				Refresh: 30 * time.Second, Horizon: 90 * 24 * time.Hour,
 			},
 		},
 		Timers:   config.Timers{MaxPayloadBytes: 1 << 20, MaxHorizonS: 7776000, MaxOps: 256},
-		Spool:    config.Spool{MaxBytes: 1 << 30, Flush: 100 * time.Millisecond, MaxBatch: 256, EventsPerFile: 10000},
+		Spool:    config.Spool{MaxBytes: 1 << 30, EventsPerFile: 10000},
 		Webhooks: config.Webhooks{MaxPerTenant: 1000},
 		SQS:      config.SQS{Region: "us-east-1"},
 		Ephemeral: config.Ephemeral{
@@ -87,7 +81,7 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 			RoleAdmin: "admin", RoleReadWrite: "read-write", RoleReadOnly: "read-only", RoleWriteOnly: "write-only",
 		},
 		Logging:   logging.Config{Level: logging.Level(slog.LevelInfo)},
-		Rates:     config.Rates{Config: rates.Config{Every: 10 * time.Second}, TopQueues: 10},
+		Rates:     rates.Config{Every: 10 * time.Second},
 		Telemetry: telemetry.Settings{Sampler: "parentbased_always_on", Ratio: 1},
 	}, got)
 	require.Equal(t, "127.0.0.1:6632", got.Server.Addr())
@@ -108,23 +102,6 @@ func TestMetricsAreWrittenOnceASecondAtMost(t *testing.T) {
 	require.ErrorContains(t, err, `METRICS_FLUSH_MS="86400001"`)
 }
 
-func TestAutopilotHasModesAndABoundedBatch(t *testing.T) {
-	for mode, on := range map[string]bool{"on": true, "ON": true, "off": false} {
-		for _, batch := range []string{"1", "10000"} {
-			cleanEnv(t, "QUEEN_POP_AUTOPILOT", mode, "QUEEN_POP_AUTOPILOT_BATCH", batch)
-			got, err := config.Load()
-			require.NoError(t, err)
-			require.Equal(t, on, got.Autopilot.On())
-		}
-	}
-	for _, batch := range []string{"0", "10001"} {
-		cleanEnv(t, "QUEEN_POP_AUTOPILOT", "auto", "QUEEN_POP_AUTOPILOT_BATCH", batch)
-		_, err := config.Load()
-		require.ErrorContains(t, err, `QUEEN_POP_AUTOPILOT="auto": on or off is allowed`)
-		require.ErrorContains(t, err, `QUEEN_POP_AUTOPILOT_BATCH="`+batch+`": a whole number between 1 and 10000 is allowed`)
-	}
-}
-
 func TestShutdownDelayHasBounds(t *testing.T) {
 	for set, want := range map[string]time.Duration{"0": 0, "300000": 5 * time.Minute} {
 		cleanEnv(t, "QUEEN_SHUTDOWN_DELAY_MS", set)
@@ -138,25 +115,20 @@ func TestShutdownDelayHasBounds(t *testing.T) {
 }
 
 func TestEngineSettingsOutOfRangeAreNamed(t *testing.T) {
-	cleanEnv(t, "QUEEN_V2_BUNDLE_MAX", "1025", "QUEEN_V2_FUSION_MAX_INFLIGHT", "-1",
+	cleanEnv(t, "QUEEN_V2_FUSION_MAX_INFLIGHT", "-1",
 		"QUEEN_DEDUP_CACHE_MB", "0", "QUEEN_HOTLIST_RESEED_MS", "999", "QUEEN_ACK_REGISTRY_MB", "0",
-		"QUEEN_ADMISSION_MAX", "10", "QUEEN_ADMISSION_SHARE_ACK", "1.5", "QUEEN_ADMISSION_MAX_WAITING", "0",
-		"QUEEN_MAX_PARKED_POPS", "0", "QUEEN_SEGMENT_CACHE_MB", "-1", "QUEEN_ACK_FUSION_SHARDS", "0",
-		"QUEEN_POP_FUSION_PACE_MS", "1001", "QUEEN_V2_FUSION_GATHER_MS", "1001", "QUEEN_FETCH_SAFE_FLOOR_MS", "0",
+		"QUEEN_ADMISSION_MAX_WAITING", "0",
+		"QUEEN_MAX_PARKED_POPS", "0", "QUEEN_SEGMENT_CACHE_MB", "-1",
+		"QUEEN_FETCH_SAFE_FLOOR_MS", "0",
 		"QUEEN_CACHE_REFRESH_INTERVAL_MS", "999")
 	_, err := config.Load()
 	for _, want := range []string{
 		`QUEEN_CACHE_REFRESH_INTERVAL_MS="999": a number of milliseconds between 1000 and 86400000 is allowed`,
-		`QUEEN_V2_BUNDLE_MAX="1025": a whole number between 1 and 1024 is allowed`,
 		`QUEEN_V2_FUSION_MAX_INFLIGHT="-1": a whole number between 0 and 1024 is allowed`,
 		`QUEEN_DEDUP_CACHE_MB="0": a whole number between 1 and 1048576 is allowed`,
 		`QUEEN_HOTLIST_RESEED_MS="999": a number of milliseconds between 1000 and 86400000 is allowed`,
 		`QUEEN_ACK_REGISTRY_MB="0": a whole number between 1 and 1048576 is allowed`,
-		`QUEEN_ACK_FUSION_SHARDS="0": a whole number between 1 and 1024 is allowed`,
-		`QUEEN_V2_FUSION_GATHER_MS="1001": a number of milliseconds between 0 and 1000 is allowed`,
-		`QUEEN_POP_FUSION_PACE_MS="1001": a number of milliseconds between 0 and 1000 is allowed`,
 		`QUEEN_ADMISSION_MAX_WAITING="0": a whole number between 1 and 1000000 is allowed`,
-		`QUEEN_ADMISSION_SHARE_ACK="1.5": a number between 0 and 1 is allowed`,
 		`QUEEN_MAX_PARKED_POPS="0": a whole number between 1 and 1000000 is allowed`,
 		`QUEEN_FETCH_SAFE_FLOOR_MS="0": a number of milliseconds between 1 and 86400000 is allowed`,
 		`QUEEN_SEGMENT_CACHE_MB="-1": a whole number between 0 and 1048576 is allowed`,
@@ -192,7 +164,7 @@ func TestLimitsOfTimersHaveBounds(t *testing.T) {
 func TestEveryProblemOfEveryBlockIsNamedAtOnce(t *testing.T) {
 	cleanEnv(t, "PORT", "0", "QUEEN_BIND_ADDR", "0.0.0.0:6632", "QUEEN_MAX_INFLIGHT_BYTES", "1000", "QUEEN_APPLY_SCHEMA", "2",
 		"QUEEN_STMT_TIMEOUT_MS", "100001", "PG_PORT", "x", "DB_POOL_SIZE", "1", "PG_SSL_ROOT_CERT", "/etc/ca.pem",
-		"QUEEN_V2_ZSTD_LEVEL", "23", "POP_WAIT_BACKOFF_MULTIPLIER", "0.5", "DEFAULT_SUBSCRIPTION_MODE", "newest",
+		"QUEEN_V2_ZSTD_LEVEL", "23", "DEFAULT_SUBSCRIPTION_MODE", "newest",
 		"JWT_ENABLED", "true", "QUEEN_TENANCY_HEADER", "1", "QUEEN_ENCRYPTION_KEY", "s3cret", "LOG_LEVEL", "chatty", "QUEEN_OPS_ADDR", "6640")
 	_, err := config.Load()
 	for _, want := range []string{
@@ -205,7 +177,6 @@ func TestEveryProblemOfEveryBlockIsNamedAtOnce(t *testing.T) {
 		`DB_POOL_SIZE="1": a whole number between 2 and 10000 is allowed`,
 		`PG_SSL_ROOT_CERT="...": the content of PEM certificates, not a path, is allowed`,
 		`QUEEN_V2_ZSTD_LEVEL="23": a whole number between 1 and 22 is allowed`,
-		`POP_WAIT_BACKOFF_MULTIPLIER="0.5": a number between 1 and 1000 is allowed`,
 		`DEFAULT_SUBSCRIPTION_MODE="newest": all or new is allowed`,
 		`JWT_ENABLED switches tokens on, but there is no key for them`,
 		`QUEEN_ENCRYPTION_KEY="<set:6 chars>": 64 hexadecimal digits or nothing is allowed`,
@@ -214,7 +185,7 @@ func TestEveryProblemOfEveryBlockIsNamedAtOnce(t *testing.T) {
 	} {
 		require.ErrorContains(t, err, want)
 	}
-	require.ErrorContains(t, err, "configuration: 16 problems\n")
+	require.ErrorContains(t, err, "configuration: 15 problems\n")
 }
 
 func TestBindAddressTakesHostsOnly(t *testing.T) {
@@ -247,7 +218,7 @@ func TestShowMasksSecretsAndWarnsAboutMistakes(t *testing.T) {
 		`msg="config: server" PORT=6632 QUEEN_BIND_ADDR=127.0.0.1`,
 		`msg="config: postgres" PG_URL=<unset> PG_HOST=localhost PG_PORT=5432 PG_USER=postgres PG_PASSWORD="<set:7 chars>"`,
 		`ssl_trust=accept-any ssl_verified=false`,
-		`msg="config: engine" QUEEN_PUSH_DEADLINE_MS=10000 QUEEN_V2_ZSTD_LEVEL=3 QUEEN_ADMISSION_POOL_RESERVE=8 QUEEN_CACHE_REFRESH_INTERVAL_MS=60000 QUEEN_FORWARDING=true QUEEN_QUEUE_DEFAULTS="" slots=32`,
+		`msg="config: engine" QUEEN_PUSH_DEADLINE_MS=10000 QUEEN_V2_ZSTD_LEVEL=3 QUEEN_V2_FUSION_MAX_INFLIGHT=0 QUEEN_DEDUP_CACHE_MB=512 QUEEN_ACK_REGISTRY_MB=64 QUEEN_CACHE_REFRESH_INTERVAL_MS=30000 QUEEN_FORWARDING=true QUEEN_QUEUE_DEFAULTS="" slots=32`,
 		`msg="config: flow" DEFAULT_TIMEOUT=30000`,
 		`msg="config: logging" LOG_LEVEL=info QUEEN_LOG_JSON=false`,
 		`level=WARN msg="environment variable is not read" variable=QUEEN_MAX_BODY_BYTE did_you_mean=QUEEN_MAX_BODY_BYTES`,
@@ -272,21 +243,16 @@ func TestSlotsLeaveConnectionsToTheRest(t *testing.T) {
 	}
 }
 
-func TestRateLoggingHasMinimumIntervalAndQueueCount(t *testing.T) {
-	for set, want := range map[string]config.Rates{
-		"0":     {Config: rates.Config{Every: time.Second}, TopQueues: 1},
-		"1001":  {Config: rates.Config{Every: 1001 * time.Millisecond}, TopQueues: 1001},
-		"10000": {Config: rates.Config{Every: 10 * time.Second}, TopQueues: 10000},
-	} {
-		cleanEnv(t, "QUEEN_LOG_RATES_MS", set, "QUEEN_LOG_TOPN_QUEUES", set)
+func TestRateLoggingHasAMinimumInterval(t *testing.T) {
+	for set, want := range map[string]time.Duration{"0": time.Second, "1001": 1001 * time.Millisecond} {
+		cleanEnv(t, "QUEEN_LOG_RATES_MS", set)
 		got, err := config.Load()
 		require.NoError(t, err)
-		require.Equal(t, want, got.Rates)
+		require.Equal(t, want, got.Rates.Every)
 	}
-	cleanEnv(t, "QUEEN_LOG_RATES_MS", "86400001", "QUEEN_LOG_TOPN_QUEUES", "10001")
+	cleanEnv(t, "QUEEN_LOG_RATES_MS", "86400001")
 	_, err := config.Load()
 	require.ErrorContains(t, err, "QUEEN_LOG_RATES_MS")
-	require.ErrorContains(t, err, "QUEEN_LOG_TOPN_QUEUES")
 }
 
 func TestRuntimeRolesAreAList(t *testing.T) {

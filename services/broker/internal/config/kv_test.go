@@ -20,9 +20,6 @@ func TestCeilingsOfKeysAreBroughtIntoTheirBounds(t *testing.T) {
 		{"QUEEN_KV_MAX_OPS_PER_CALL", 1, 256, func(k config.KV) int { return k.MaxOps }},
 		{"QUEEN_KV_MAX_KEYS_PER_CALL", 1, 4096, func(k config.KV) int { return k.MaxKeys }},
 		{"QUEEN_KV_PREFIX_LIMIT", 1, 1000, func(k config.KV) int { return k.PrefixLimit }},
-		{"QUEEN_KV_QUOTA_RELEASE_PERCENT", 1, 99, func(k config.KV) int { return k.ReleasePercent }},
-		{"QUEEN_KV_QUOTA_HOT_PERCENT", 1, 100, func(k config.KV) int { return k.HotPercent }},
-		{"QUEEN_KV_STANDALONE_SHED_AFTER", 1, 1 << 30, func(k config.KV) int { return k.ShedAfter }},
 		{"QUEEN_KV_QUOTA_REFRESH_MS", 1000, 86400000, func(k config.KV) int { return int(k.Refresh.Milliseconds()) }},
 	} {
 		below := tc.low - 1
@@ -54,7 +51,6 @@ func TestSettingsOfKeysOutOfRangeAreNamed(t *testing.T) {
 		{"QUEEN_KV_MAX_TENANTS", "0", "1", "1000000", "1000001", "a whole number between 1 and 1000000"},
 		{"QUEEN_KV_POOL_SIZE", "1", "2", "10000", "10001", "0 or a whole number between 2 and 10000"},
 		{"QUEEN_KV_POOL_SIZE", "-1", "0", "10000", "10001", "0 or a whole number between 2 and 10000"},
-		{"QUEEN_KV_FLIGHTS", "-2", "-1", "10000", "10001", "a whole number between -1 and 10000"},
 		{"QUEEN_KV_QUOTA_REFRESH_MS", "-1", "0", "86400000", "86400001", ""},
 		{"QUEEN_KV_MAX_VALUE_BYTES", "x", "1", "65536", "1.5", "a whole number"},
 		{"QUEEN_KV_REQUIRE_GRANT", "maybe", "off", "on", "2", "true/false"},
@@ -84,20 +80,6 @@ func TestConnectionsForKeysFollowThePool(t *testing.T) {
 		got, err := config.Load()
 		require.NoError(t, err)
 		require.Equal(t, tc.want, got.KVPoolSize(), tc)
-	}
-}
-
-func TestKeyBatchConcurrencyFollowsTheConnections(t *testing.T) {
-	for _, tc := range []struct {
-		connections, own string
-		want             int
-	}{
-		{"2", "", 1}, {"9", "", 4}, {"24", "", 12}, {"32", "", 12}, {"32", "0", 12}, {"32", "1", 1}, {"2", "50", 50}, {"32", "-1", -1},
-	} {
-		cleanEnv(t, "QUEEN_KV_POOL_SIZE", tc.connections, "QUEEN_KV_FLIGHTS", tc.own)
-		got, err := config.Load()
-		require.NoError(t, err)
-		require.Equal(t, tc.want, got.KVConcurrency(), tc)
 	}
 }
 

@@ -4,86 +4,19 @@ import (
 	"cmp"
 	"net"
 	"os"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	env "github.com/queenmq/queen/services/internal/config"
-	"github.com/queenmq/queen/services/internal/rates"
 )
-
-// Fusion configures the rounds, and how pushes share them.
-type Fusion struct {
-	// BundleMax limits the partitions of one transaction.
-	BundleMax int `envconfig:"QUEEN_V2_BUNDLE_MAX" default:"128" between:"1,1024"`
-	// MaxInflight limits the rounds that run at once. 0 means the number of
-	// processors.
-	MaxInflight int `envconfig:"QUEEN_V2_FUSION_MAX_INFLIGHT" default:"0" between:"0,1024"`
-	// MaxGather is how long a broker may wait for more pushes after a round.
-	MaxGather time.Duration `envconfig:"QUEEN_V2_FUSION_GATHER_MS" default:"10" between:"0,1000"`
-}
-
-// Dedup configures the cache of dedup windows.
-type Dedup struct {
-	// Cache lets pushes skip the search of the window in SQL.
-	Cache bool `envconfig:"QUEEN_DEDUP_CACHE" default:"true"`
-	// CacheMB bounds the cache, in MiB. Mind the memory limit of the container.
-	CacheMB int `envconfig:"QUEEN_DEDUP_CACHE_MB" default:"512" between:"1,1_048_576"`
-}
 
 // Hotlist configures the in-memory list of partitions that may have messages.
 type Hotlist struct {
-	// Enabled finds partitions for queue-wide pops in memory instead of in the database.
-	Enabled bool `envconfig:"QUEEN_HOTLIST" default:"true"`
 	// Reseed is how often a ring is rebuilt from the database.
 	Reseed time.Duration `envconfig:"QUEEN_HOTLIST_RESEED_MS" default:"30000" between:"1000,86_400_000"`
-	// IdleSweep is how long an unused queue is remembered. 0 means for ever.
-	IdleSweep time.Duration `envconfig:"QUEEN_HOTLIST_IDLE_SWEEP_MS" default:"300000" between:"0,86_400_000"`
 	// WindowBatch is how many messages release a partition of a windowBuffer queue early.
 	WindowBatch int `envconfig:"QUEEN_HOTLIST_WINDOW_BATCH" default:"100" between:"1,1_048_576"`
-}
-
-// PopFusion configures how pops share the rounds.
-type PopFusion struct {
-	// Enabled lets claims join the rounds, and switches the throttle on.
-	Enabled bool `envconfig:"QUEEN_POP_FUSION" default:"true"`
-	// MaxPace is the interval between the claims of a busy broker's group whose batches are not full. 0
-	// switches the throttle off.
-	MaxPace time.Duration `envconfig:"QUEEN_POP_FUSION_PACE_MS" default:"20" between:"0,1000"`
-}
-
-// Autopilot configures pops with autopilot=true.
-type Autopilot struct {
-	// Mode is on or off.
-	Mode string `envconfig:"QUEEN_POP_AUTOPILOT" default:"on"`
-	// Batch is the largest batch that the broker chooses.
-	Batch int `envconfig:"QUEEN_POP_AUTOPILOT_BATCH" default:"100" between:"1,10000"`
-}
-
-// On reports whether the broker chooses the limits that such a pop omits.
-func (a Autopilot) On() bool { return strings.EqualFold(a.Mode, "on") }
-
-// Acks configures the optimisations of acks. None of them changes a response.
-type Acks struct {
-	// Registry remembers delivered batches, so that a full ack is one cursor move.
-	Registry bool `envconfig:"QUEEN_ACK_REGISTRY" default:"true"`
-	// RegistryMB bounds the registry, in MiB.
-	RegistryMB int `envconfig:"QUEEN_ACK_REGISTRY_MB" default:"64" between:"1,1_048_576"`
-	// Fusion lets acks share transactions.
-	Fusion bool `envconfig:"QUEEN_ACK_FUSION" default:"true"`
-	// FusionShards is the number of concurrent transactions for acks by hash. On few processors,
-	// more only split up acks that could share a commit.
-	FusionShards int `envconfig:"QUEEN_ACK_FUSION_SHARDS" default:"1" between:"1,1024"`
-}
-
-// Validate checks the mode, whose spelling the log keeps.
-func (a Autopilot) Validate() error {
-	if !slices.Contains([]string{"on", "off"}, strings.ToLower(a.Mode)) {
-		return &env.ValueError{Name: "QUEEN_POP_AUTOPILOT", Value: a.Mode, Allowed: "on or off"}
-	}
-	return nil
 }
 
 // Ephemeral holds the limits of ephemeral queues.
@@ -125,11 +58,6 @@ type KV struct {
 	// DB_POOL_SIZE; 0 is a tenth of that, from 4 to 32.
 	PoolSize int `envconfig:"QUEEN_KV_POOL_SIZE" default:"0"`
 	limits.QuotaConfig
-	// ShedAfter is how many calls in a row may fail to get a connection before writes are rejected.
-	ShedAfter int `envconfig:"QUEEN_KV_STANDALONE_SHED_AFTER" default:"5" floor:"1"`
-	// Concurrency limits the concurrent calls for single operations. Further operations wait and share
-	// the next call. 0 means half of the connections, at most 12, and -1 switches batching off.
-	Concurrency int `envconfig:"QUEEN_KV_FLIGHTS" default:"0" between:"-1,10000"`
 }
 
 // Validate checks the size of the pool, whose range has a gap.
@@ -169,17 +97,6 @@ func (c *Config) KVPoolSize() int {
 	return max(low, min(c.Postgres.PoolSize/share, high))
 }
 
-// KVConcurrency returns how many calls for single operations run at once, or -1 for no batching.
-func (c *Config) KVConcurrency() int {
-	// Batched operations are cheaper. Fewer than a dozen concurrent calls gain little more, and
-	// make operations wait longer.
-	const share, high = 2, 12
-	if c.KV.Concurrency != 0 {
-		return c.KV.Concurrency
-	}
-	return min(c.KVPoolSize()/share, high)
-}
-
 // Timers holds the limits on timers.
 type Timers struct {
 	// MaxPayloadBytes bounds the payload of a timer, counted after base64. The upper bound is the largest
@@ -195,10 +112,3 @@ type Timers struct {
 
 // Horizon is how far ahead timers may be scheduled.
 func (t Timers) Horizon() time.Duration { return time.Duration(t.MaxHorizonS) * time.Second }
-
-// Rates configures the periodic statistics in the log.
-type Rates struct {
-	rates.Config
-	// TopQueues is how many of the busiest queues get a line of their own.
-	TopQueues int `envconfig:"QUEEN_LOG_TOPN_QUEUES" default:"10" between:"0,10000" floor:"1"`
-}

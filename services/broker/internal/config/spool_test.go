@@ -11,8 +11,6 @@ import (
 func TestSpoolBounds(t *testing.T) {
 	for name, bounds := range map[string][2]string{
 		"FILE_BUFFER_MAX_BYTES":       {"1099511627776", "1099511627777"},
-		"FILE_BUFFER_FLUSH_MS":        {"86400000", "86400001"},
-		"FILE_BUFFER_MAX_BATCH":       {"1048576", "1048577"},
 		"FILE_BUFFER_EVENTS_PER_FILE": {"1048576", "1048577"},
 	} {
 		for value, allowed := range map[string]bool{"0": false, "1": true, bounds[0]: true, bounds[1]: false} {

@@ -45,7 +45,7 @@ func New(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Telemetry
 		}
 	}
 	c.buildAnnouncer()
-	c.Rounds = round.New(cfg, round.Deps{
+	c.Rounds = round.New(cfg.Engine.Rounds, round.Deps{
 		Store: round.DB{Store: c.Store, Pool: db.DB}, Admission: c.Admission, Drained: c.HotList.Drained, Calls: c.Calls, Meter: c.Meter("round"),
 	})
 	c.buildAcks()
@@ -104,42 +104,27 @@ func (c *Core) buildMesh() (err error) {
 func (c *Core) buildCaches() (err error) {
 	cfg := c.Config
 	c.Settings = queues.NewSettings(queues.SettingsConfig{MaxAge: cfg.Engine.CacheRefresh, Key: c.Keys.Current()}, queues.DB{Pool: c.DB.DB})
-	c.Registry = settle.NewRegistry(settle.RegistryConfig{Bytes: int64(cfg.Acks.RegistryMB) << 20, LeasesOnly: !cfg.Acks.Registry})
+	c.Registry = settle.NewRegistry(settle.RegistryConfig{Bytes: int64(cfg.Engine.AckRegistryMB) << 20})
 	c.Partitions = queues.NewPartitions(queues.PartitionsDefault)
-	if cfg.Hotlist.Enabled {
-		c.HotList = hotlist.New(cfg.Hotlist, hotlist.Deps{
-			Store: hotlist.DB{Store: c.Store, Pool: c.DB.DB}, Settings: c.Settings, Waker: c.Hub, Admit: c.AdmitMaintenance,
-			Meter: c.Meter("hotlist"), Logger: c.Logger,
-		})
-	}
-	if cfg.Dedup.Cache {
-		c.Dedup, err = dedup.New(dedup.Config{Bytes: int64(cfg.Dedup.CacheMB) << 20}, dedup.Deps{Store: c.Store, Meter: c.Meter("dedup"), Logger: c.Logger})
-	}
+	c.HotList = hotlist.New(cfg.Hotlist, hotlist.Deps{
+		Store: hotlist.DB{Store: c.Store, Pool: c.DB.DB}, Settings: c.Settings, Waker: c.Hub, Admit: c.AdmitMaintenance,
+		Meter: c.Meter("hotlist"), Logger: c.Logger,
+	})
+	c.Dedup, err = dedup.New(dedup.Config{Bytes: int64(cfg.Engine.DedupCacheMB) << 20}, dedup.Deps{Store: c.Store, Meter: c.Meter("dedup"), Logger: c.Logger})
 	return err
 }
 
 func (c *Core) buildAnnouncer() {
 	local := signal.Local{
-		Waker: c.Hub, Partitions: c.Partitions,
-		Caches: []signal.QueueCache{c.Settings, c.Backlog, c.KeyWatch}, Switches: []signal.Switches{c.Modes, c.Quotas},
-	}
-	// A nil pointer in an interface is not nil, so what is switched off is left out.
-	if c.HotList != nil {
-		local.HotList = c.HotList
-	}
-	if c.Dedup != nil {
-		local.Caches = append(local.Caches, c.Dedup)
+		HotList: c.HotList, Waker: c.Hub, Partitions: c.Partitions,
+		Caches: []signal.QueueCache{c.Settings, c.Backlog, c.KeyWatch, c.Dedup}, Switches: []signal.Switches{c.Modes, c.Quotas},
 	}
 	c.Announcer = &signal.Announcer{Local: local, Peers: c.Mesh.Peers(c.Forwarder)}
 }
 
 func (c *Core) buildAcks() {
-	cfg := settle.Config{Tenancy: c.Config.Security.Tenancy()}
-	if c.Config.Acks.Fusion {
-		cfg.SharedTransactions = c.Config.Acks.FusionShards
-	}
 	c.Filer = settle.NewFiler(c.Store, c.Reader, c.Logger)
-	c.Acks = settle.New(cfg, settle.Deps{
+	c.Acks = settle.New(settle.Config{Tenancy: c.Config.Security.Tenancy()}, settle.Deps{
 		Store: c.Store, Batches: c.Rounds, Registry: c.Registry, DeadLetters: c.Filer, Late: settle.NewLateResolver(c.Store, c.Reader),
 		Admission: c.Admission, Announcer: c.Announcer, Counters: c.Counters, Partitions: c.Partitions, Settings: c.Settings, Forwarder: c.Forwarder,
 		Connected: c.Connected.Load, Meter: c.Meter("ack"), Logger: c.Logger,
@@ -148,7 +133,7 @@ func (c *Core) buildAcks() {
 
 func (c *Core) buildPops() {
 	cfg := c.Config
-	c.Pops = deliver.New(cfg, deliver.Deps{
+	c.Pops = deliver.New(cfg.Flow, deliver.Deps{
 		Store: deliver.DB{Store: c.Store, Pool: c.DB.DB}, Reader: c.Reader, Keys: c.Keys, Admission: c.Admission, Hub: c.Hub, Rounds: c.Rounds, Calls: c.Calls,
 		Partitions: c.Partitions, Settings: c.Settings, HotList: c.HotList, Registry: c.Registry, DeadLetters: settle.NewFiler(c.Store, c.Reader, c.Logger),
 		Forwarder: c.Forwarder, Packer: c.Packer, Acks: c.Rounds, Announcer: c.Announcer,
@@ -196,7 +181,7 @@ type Spool struct {
 
 // BuildPushes builds the push service. It is a step of its own, because a spool needs the rest of the Core.
 func (c *Core) BuildPushes(spool Spool) {
-	c.Fuser = produce.NewFuser(c.Config.Fusion, produce.FuserDeps{
+	c.Fuser = produce.NewFuser(produce.FuserDeps{
 		Rounds: c.Rounds, Store: c.Store, Finder: c.Finder(), Settings: c.Settings, Packer: c.Packer, Reader: c.Reader, Admission: c.Admission,
 		Announcer: c.Announcer, LocalAnnouncer: &c.Announcer.Local, Stored: c.HotList.Stored, Watch: spool.Watch, Watermarks: c.Dedup, Calls: c.Calls,
 		Meter: c.Meter("fusion"), Logger: c.Logger,

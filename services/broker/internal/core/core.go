@@ -66,8 +66,8 @@ type Core struct {
 	Partitions *queues.Partitions
 	Settings   *queues.Settings
 	Registry   *settle.Registry
-	Dedup      *dedup.Cache  // nil when switched off
-	HotList    *hotlist.List // nil when switched off
+	Dedup      *dedup.Cache
+	HotList    *hotlist.List
 
 	Hub       *signal.Hub
 	Mesh      *signal.Mesh

@@ -87,11 +87,10 @@ func TestSingleMessagesKeepTheirOrderAmongManyConsumers(t *testing.T) {
 		variant
 		reject func(n int) bool
 	}{
-		"all optimizations":         {variant{}, nil},
-		"with failures":             {variant{}, func(n int) bool { return n%7 == 0 }},
-		"no segment cache":          {variant{pops: config.Flow{SegmentCacheMB: -1}}, nil},
-		"no fusion":                 {variant{plain: true}, nil},
-		"no fusion and no hot list": {variant{plain: true, cold: true}, nil},
+		"ordinary":         {variant{}, nil},
+		"with failures":    {variant{}, func(n int) bool { return n%7 == 0 }},
+		"no segment cache": {variant{pops: config.Flow{SegmentCacheMB: -1}}, nil},
+		"acks by hash":     {variant{plain: true}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

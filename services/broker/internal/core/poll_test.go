@@ -85,16 +85,11 @@ func (e *engine) delays(rounds int) (sum time.Duration) {
 func TestTheQuickPollFindsFiredTimersSoonerThanTheRecheck(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
-	for name, cold := range map[string]bool{"hot list": false, "no hot list": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			const rounds = 3
-			v := variant{cold: cold, pops: config.Flow{PendingGate: true, InitialInterval: time.Second}}
-			ordinary := assemble(t, pgtest.New(t), v).delays(rounds)
-			v.unhinted = true
-			quick := assemble(t, pgtest.New(t), v).delays(rounds)
-			t.Logf("finding %d messages took %v with that poll and %v without", 3*rounds, quick, ordinary)
-			require.Less(t, 2*quick, ordinary)
-		})
-	}
+	const rounds = 3
+	v := variant{pops: config.Flow{InitialInterval: time.Second}}
+	ordinary := assemble(t, pgtest.New(t), v).delays(rounds)
+	v.unhinted = true
+	quick := assemble(t, pgtest.New(t), v).delays(rounds)
+	t.Logf("finding %d messages took %v with that poll and %v without", 3*rounds, quick, ordinary)
+	require.Less(t, 2*quick, ordinary)
 }

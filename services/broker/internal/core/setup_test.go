@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -75,13 +76,22 @@ type engine struct {
 // counting counts the acks that take the full-batch path.
 type counting struct {
 	settle.Batches
-	n *atomic.Int64
+	n       *atomic.Int64
+	rejects bool // every batch, which is then acknowledged by hash
 }
 
 func (c counting) Ack(ctx context.Context, batches []store.AckRow) ([]round.AckResult, error) {
+	if c.rejects {
+		return slices.Repeat([]round.AckResult{{State: round.Rejected}}, len(batches)), nil
+	}
 	c.n.Add(int64(len(batches)))
 	return c.Batches.Ack(ctx, batches)
 }
+
+// leasesOnly keeps delivered batches from a registry.
+type leasesOnly struct{ *settle.Registry }
+
+func (leasesOnly) Delivered(uuid.UUID, string, string, int64, []byte, time.Duration) {}
 
 // storeWrapper wraps the store that rounds use.
 type storeWrapper func(round.Store) round.Store
@@ -91,25 +101,23 @@ func setup(t *testing.T, wraps ...storeWrapper) *engine {
 	return broker(t, pgtest.New(t), false, wraps...)
 }
 
-// broker returns an engine on a database that other engines may share. A plain one keeps its acks and
-// claims out of the rounds, and has no registry of batches.
+// broker returns an engine on a database that other engines may share. A plain one remembers no batches, so all its
+// acks go by hash.
 func broker(t *testing.T, db *pgdb.DB, plain bool, wraps ...storeWrapper) *engine {
 	t.Helper()
-	return assemble(t, db, variant{plain: plain, pops: config.Flow{PendingGate: true}}, wraps...)
+	return assemble(t, db, variant{plain: plain, pops: config.Flow{}}, wraps...)
 }
 
-// variant selects the optimizations of an engine.
+// variant holds what differs between engines.
 type variant struct {
 	plain    bool // see broker
-	cold     bool // no hot list
 	unhinted bool // it knows that no sweeper sends hints
 	pops     config.Flow
 }
 
 func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engine {
 	t.Helper()
-	plain := v.plain
-	e := &engine{t: t, db: db, store: store.New(db), registry: settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20, LeasesOnly: plain})}
+	e := &engine{t: t, db: db, store: store.New(db), registry: settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20})}
 	logger := slog.New(slog.DiscardHandler)
 	packer, err := segment.NewPacker(3)
 	require.NoError(t, err)
@@ -121,11 +129,8 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	hub, ids, filer := signal.NewHub(), produce.NewIDs(), settle.NewFiler(e.store, reader, logger)
 	late := settle.NewLateResolver(e.store, reader)
 	options := queues.NewSettings(queues.SettingsConfig{}, queues.DB{Pool: db})
-	announcer := &signal.Announcer{Local: signal.Local{Waker: hub, Partitions: memo}}
-	if !v.cold {
-		e.hot = hotlist.New(brokertest.Defaults(config.Hotlist{}), hotlist.Deps{Store: hotlist.DB{Store: e.store, Pool: db}, Settings: options, Waker: hub, Meter: noop.Meter{}, Logger: logger})
-		announcer.HotList = e.hot
-	}
+	e.hot = hotlist.New(brokertest.Defaults(config.Hotlist{}), hotlist.Deps{Store: hotlist.DB{Store: e.store, Pool: db}, Settings: options, Waker: hub, Meter: noop.Meter{}, Logger: logger})
+	announcer := &signal.Announcer{Local: signal.Local{HotList: e.hot, Waker: hub, Partitions: memo}}
 	counters := collector.NewCounters(collector.QueuesDefault)
 	e.collector, err = collector.New(collector.Config{}, collector.Deps{
 		Store: e.store, Pool: db.Stat, Counters: counters, Meter: noop.Meter{}, Log: logger,
@@ -135,20 +140,22 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	for _, wrap := range wraps {
 		roundStore = wrap(roundStore)
 	}
-	rounds := round.New(brokertest.Rounds{AcksAlone: plain}.Config(), round.Deps{Store: roundStore, Admission: gate, Drained: e.hot.Drained, Meter: noop.Meter{}})
-	fuser := produce.NewFuser(brokertest.Defaults(config.Fusion{}), produce.FuserDeps{
+	rounds := round.New(0, round.Deps{Store: roundStore, Admission: gate, Drained: e.hot.Drained, Meter: noop.Meter{}})
+	fuser := produce.NewFuser(produce.FuserDeps{
 		Rounds: rounds, Store: e.store, Finder: produce.Finder{DB: db, Store: e.store, Reader: reader}, Settings: options, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer,
 		Stored: e.hot.Stored, Meter: noop.Meter{}, Logger: logger,
 	})
 	e.push = produce.New(brokertest.Defaults(config.Engine{}), produce.Deps{Fuser: fuser, Admission: gate, IDs: ids, Counters: counters, Meter: noop.Meter{}})
-	pops := brokertest.Pops(v.pops)
-	pops.PopFusion.Enabled = !plain
-	e.pop = deliver.New(pops, deliver.Deps{
-		Store: deliver.DB{Store: e.store, Pool: db}, Settings: options, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Rounds: rounds, Announcer: announcer, Registry: e.registry, IDs: ids,
+	var registry deliver.Registry = e.registry
+	if v.plain {
+		registry = leasesOnly{e.registry}
+	}
+	e.pop = deliver.New(brokertest.Pops(v.pops), deliver.Deps{
+		Store: deliver.DB{Store: e.store, Pool: db}, Settings: options, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Rounds: rounds, Announcer: announcer, Registry: registry, IDs: ids,
 		Counters: counters, Meter: noop.Meter{}, Logger: logger,
 	})
 	e.ack = settle.New(settle.Config{}, settle.Deps{
-		Store: e.store, Batches: counting{rounds, &e.fullBatches}, Registry: e.registry, DeadLetters: filer, Late: late, Admission: gate, Announcer: announcer,
+		Store: e.store, Batches: counting{rounds, &e.fullBatches, v.plain}, Registry: e.registry, DeadLetters: filer, Late: late, Admission: gate, Announcer: announcer,
 		Counters: counters, Partitions: memo, Meter: noop.Meter{}, Logger: logger,
 	})
 	e.quota = brokertest.Quotas(limits.QuotaConfig{}, e.store, logger)

@@ -117,7 +117,7 @@ func (p *popState) attemptOnce(ctx context.Context, how mode) error {
 		return err
 	}
 	defer p.leaveSlot()
-	if how == probe && p.cfg.Flow.PendingGate {
+	if how == probe {
 		if pending, err := p.pending(ctx); err != nil || !pending {
 			return err
 		}

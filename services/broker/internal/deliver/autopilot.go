@@ -13,6 +13,9 @@ import (
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
+// autopilotBatch is the largest batch that the broker chooses. A larger one saves little, and makes other consumers wait.
+const autopilotBatch = 100
+
 // autopilot holds what the broker chose for a request. A limit is 0 if the request's own applies.
 type autopilot struct {
 	batch, partitions int
@@ -26,7 +29,7 @@ type autopilot struct {
 // from a queue-wide pop of a named group that does not conflate.
 func (p *popState) autopiloted() bool {
 	q := &p.req.Query
-	return q.Autopilot && (!q.BatchGiven || !q.PartitionsGiven) && p.cfg.Autopilot.On() &&
+	return q.Autopilot && (!q.BatchGiven || !q.PartitionsGiven) &&
 		p.group != nil && p.named() && !p.conflation.Asked && !p.conflation.Any
 }
 
@@ -40,7 +43,7 @@ func (p *popState) chooseBatch(ctx context.Context) {
 	switch {
 	case q.BatchGiven:
 	case q.AutoAck:
-		p.chosen.batch = p.cfg.Autopilot.Batch
+		p.chosen.batch = autopilotBatch
 	default:
 		seconds := q.LeaseSeconds
 		if seconds == 0 {
@@ -125,7 +128,7 @@ type sample struct {
 func (g *group) fittingBatch(lease time.Duration) int {
 	g.speed.mu.Lock()
 	defer g.speed.mu.Unlock()
-	return g.speed.fitting(batchTime(lease), g.cfg.Autopilot.Batch)
+	return g.speed.fitting(batchTime(lease), autopilotBatch)
 }
 
 // fitting returns how many messages the group finishes in the allowed time, from 1 to full.
@@ -153,7 +156,7 @@ func (p *popState) measure(claimed []store.Popped) {
 		first: batchStart(c), last: batchEnd(c), messages: p.count, began: now, allowed: batchTime(p.chosen.lease),
 	}
 	// A consumer that has finished by the first check is twice as fast as a full batch requires.
-	x.timer = time.AfterFunc(x.allowed/time.Duration(2*g.cfg.Autopilot.Batch)*time.Duration(x.messages), func() {
+	x.timer = time.AfterFunc(x.allowed/time.Duration(2*autopilotBatch)*time.Duration(x.messages), func() {
 		select {
 		case g.samples <- x:
 		default:
@@ -171,7 +174,7 @@ type progress struct {
 
 // record ends a sample, or schedules its next check.
 func (x *sample) record(p progress) {
-	s, full := &x.group.speed, x.group.cfg.Autopilot.Batch
+	s, full := &x.group.speed, autopilotBatch
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	elapsed := time.Since(x.began)

@@ -59,7 +59,7 @@ func TestAutopilotFitsTheBatchToHalfALease(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				b := setupRing(t, config.Flow{})
+				b := setup(t, config.Flow{})
 				b.known(t)
 				require.Equal(t, 100, b.chosenFor(t, autopilotQuery(), c.messages).Batch)
 				b.after(c.at, c.change)
@@ -77,7 +77,7 @@ func TestAutopilotFitsTheBatchToHalfALease(t *testing.T) {
 func TestAutopilotRestoresTheBatchAfterACrash(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.known(t)
 		b.chosenFor(t, autopilotQuery(), 100)
 		b.after(time.Minute, func(f *fakeStore) { f.committed = 100 })
@@ -94,7 +94,7 @@ func TestAutopilotRestoresTheBatchAfterACrash(t *testing.T) {
 func TestAutopilotSharesThePartitionsAmongEightPops(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.known(t)
 		for i := range 39 {
 			b.list.MarkGroup(tenant, "q", fmt.Sprint(i), "g")

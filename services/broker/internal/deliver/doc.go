@@ -7,7 +7,7 @@
 //
 // # Groups
 //
-// With a hot list, the pops of a whole queue wait in the line of their consumer group (group.go), which alone takes
+// The pops of a whole queue wait in the line of their consumer group (group.go), which alone takes
 // partitions from its ring. When a round forms, each group that is due serves its pops in order (round.go), and gives
 // each a turn (turn.go):
 //
@@ -29,7 +29,7 @@
 //
 // # Other pops
 //
-// A pop of one partition or by labels, and any pop without a hot list, takes an admission slot and has the database
+// A pop of one partition or by labels takes an admission slot and has the database
 // search (attempt.go). It tries again if it only met a lock.
 //
 // # Claims
@@ -48,8 +48,8 @@
 //
 // # Autopilot
 //
-// With autopilot=true, the broker chooses the limits that a request omits. The batch is the configured
-// size, or as many messages as the group finishes in half a lease if that is less. The
+// With autopilot=true, the broker chooses the limits that a request omits. The batch is
+// autopilotBatch, or as many messages as the group finishes in half a lease if that is less. The
 // partitions are an even share of the ready ones (autopilot.go).
 //
 // # Waiting

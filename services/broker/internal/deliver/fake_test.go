@@ -10,7 +10,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/broker/internal/signal"
@@ -167,13 +166,13 @@ func (f *fakeStore) PopDiscover(_ context.Context, namespace, task string, p sto
 	return f.claim("discover", namespace, task, p)
 }
 
-func (f *fakeStore) Probe(_ context.Context, route deliver.Route, targets []store.PollTarget) (probes []store.Probe, err error) {
+func (f *fakeStore) ProbeLabels(_ context.Context, targets []store.PollTarget) (probes []store.Probe, err error) {
 	f.mu.Lock()
 	f.probeStatements++
 	f.mu.Unlock()
 	for _, t := range targets {
-		p, _ := f.probeAhead(t.Queue+t.Namespace, t.Task)
-		p.Held = p.Held && route != deliver.Discover
+		p, _ := f.probeAhead(t.Namespace, t.Task)
+		p.Held = false
 		probes = append(probes, p)
 	}
 	return probes, nil

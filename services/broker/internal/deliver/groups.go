@@ -44,9 +44,9 @@ func newGroups() *groups {
 	return &groups{active: map[queueKey]map[string]*group{}, idle: idle}
 }
 
-// joinGroup gives the request its group, if the hot list serves it. The caller must call leaveGroup.
+// joinGroup gives the request its group, if it pops a whole queue. The caller must call leaveGroup.
 func (p *popState) joinGroup() {
-	if p.HotList == nil || p.req.Route != Wildcard {
+	if p.req.Route != Wildcard {
 		return
 	}
 	gs, k := p.groups, groupKey{queueKey{p.req.Tenant, p.req.Queue}, p.req.Query.Group}

@@ -12,7 +12,8 @@ import (
 	"github.com/queenmq/queen/services/internal/store"
 )
 
-var allRoutes = []deliver.Route{deliver.Wildcard, deliver.Specific, deliver.Discover}
+// hubRoutes are the routes whose pops wait in the hub. The ring has tests of its own.
+var hubRoutes = []deliver.Route{deliver.Specific, deliver.Discover}
 
 func parkedOn(route deliver.Route, timeout time.Duration) deliver.Request {
 	return deliver.Request{Tenant: tenant, Route: route, Queue: "q", Partition: "a", Query: query(true, timeout)}
@@ -27,10 +28,10 @@ func (f *fakeStore) holdFor(d time.Duration) {
 
 func TestParkedPopsAreServedWhenAHoldEndsWithoutAHint(t *testing.T) {
 	t.Parallel()
-	for _, route := range allRoutes {
+	for _, route := range hubRoutes {
 		for _, wait := range []time.Duration{37 * time.Millisecond, 12_345 * time.Millisecond} {
 			synctest.Test(t, func(t *testing.T) {
-				b := setup(t, config.Flow{PendingGate: true})
+				b := setup(t, config.Flow{})
 				b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")}, []store.Popped{b.claimOf(t, "b", 0, "2")})
 				b.store.holdFor(wait)
 				first, second := b.start(t.Context(), parkedOn(route, time.Minute)), b.start(t.Context(), parkedOn(route, time.Minute))
@@ -45,11 +46,11 @@ func TestParkedPopsAreServedWhenAHoldEndsWithoutAHint(t *testing.T) {
 
 func TestAHoldAddsNoQueriesToAnIdlePop(t *testing.T) {
 	t.Parallel()
-	for _, route := range allRoutes {
+	for _, route := range hubRoutes {
 		var queries []int
 		for _, held := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
-				b := setup(t, config.Flow{PendingGate: true})
+				b := setup(t, config.Flow{})
 				if held {
 					b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 					b.store.holdFor(time.Hour)
@@ -64,32 +65,30 @@ func TestAHoldAddsNoQueriesToAnIdlePop(t *testing.T) {
 
 func TestWritesToAHeldTopicCauseNoClaimsUntilItIsResumed(t *testing.T) {
 	t.Parallel()
-	for _, route := range []deliver.Route{deliver.Wildcard, deliver.Specific} {
-		synctest.Test(t, func(t *testing.T) {
-			b := setup(t, config.Flow{PendingGate: true})
-			b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
-			b.store.holdFor(time.Hour)
-			out := b.start(t.Context(), parkedOn(route, time.Minute))
-			time.Sleep(150 * time.Millisecond)
-			for range 50 {
-				b.hub.Wake(tenant, "q", "a")
-				time.Sleep(20 * time.Millisecond)
-			}
-			require.Equal(t, 1, b.store.count(route.String()), "only the first attempt")
-			b.store.holdFor(0)
-			b.hub.Unblock(tenant, "q", "a", "g")
-			a := <-out
-			require.NotNil(t, a.popped)
-			require.Equal(t, 1150*time.Millisecond, a.took)
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t, config.Flow{})
+		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
+		b.store.holdFor(time.Hour)
+		out := b.start(t.Context(), parkedOn(deliver.Specific, time.Minute))
+		time.Sleep(150 * time.Millisecond)
+		for range 50 {
+			b.hub.Wake(tenant, "q", "a")
+			time.Sleep(20 * time.Millisecond)
+		}
+		require.Equal(t, 1, b.store.count("specific"), "only the first attempt")
+		b.store.holdFor(0)
+		b.hub.Unblock(tenant, "q", "a", "g")
+		a := <-out
+		require.NotNil(t, a.popped)
+		require.Equal(t, 1150*time.Millisecond, a.took)
+	})
 }
 
 func TestTheRingClaimsAHeldPartitionOnceAndAgainWhenItIsDue(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const wait = 12_345 * time.Millisecond
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.known(t, "a", "halted")
 		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 		b.store.holdFor(wait)

@@ -40,7 +40,7 @@ func (p *Parked) attemptAfterLinger(ctx context.Context, how mode) error {
 	if window <= 0 {
 		return p.attemptAndSchedule(ctx, how)
 	}
-	if p.group != nil && p.HotList.Peek(p.req.Tenant, p.req.Queue, p.req.Query.Group) == hotlist.Empty {
+	if p.HotList.Peek(p.req.Tenant, p.req.Queue, p.req.Query.Group) == hotlist.Empty {
 		return nil
 	}
 	var g batchFill

@@ -10,6 +10,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // missUntil makes searches return empty until end, for the reason that why returns.
@@ -24,13 +25,13 @@ func (f *fakeStore) missUntil(end time.Time, why func() store.PopMiss) {
 
 func TestAPopThatMeetsLocksRetriesUntilItsTimeout(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []int{plain, ringed} {
+	for _, request := range []func(wire.PopQuery) deliver.Request{specific, wildcard} {
 		for lost, want := range map[time.Duration]error{4900 * time.Millisecond: nil, 5100 * time.Millisecond: deliver.ErrOverloaded} {
 			synctest.Test(t, func(t *testing.T) {
-				b := assemble(t, config.Flow{}, kind)
+				b := setup(t, config.Flow{})
 				b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 				b.store.missUntil(time.Now().Add(lost), func() store.PopMiss { return store.PopMiss{Contended: true} })
-				popped, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
+				popped, err := b.svc.Pop(t.Context(), request(query(false, 0)))
 				require.ErrorIs(t, err, want)
 				require.Equal(t, want == nil, popped != nil)
 			})
@@ -41,7 +42,7 @@ func TestAPopThatMeetsLocksRetriesUntilItsTimeout(t *testing.T) {
 func TestAWaitingPopRepeatsARegistrationThatFailed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		end := time.Now().Add(100 * time.Millisecond)
 		b.store.missUntil(end, func() store.PopMiss { return store.PopMiss{Unregistered: true} })
 		_, err := b.svc.Pop(t.Context(), wildcard(query(true, 500*time.Millisecond)))
@@ -60,7 +61,7 @@ func TestAPopWaitsForPartitionsThatOthersHaveCheckedOut(t *testing.T) {
 	t.Parallel()
 	for held, by := range map[time.Duration]string{200 * time.Millisecond: "list", 400 * time.Millisecond: "wildcard"} {
 		synctest.Test(t, func(t *testing.T) {
-			b := setupRing(t, config.Flow{})
+			b := setup(t, config.Flow{})
 			b.known(t)
 			_, err := b.svc.Pop(t.Context(), wildcard(query(false, 0))) // from here on the empty ring is trusted
 			require.NoError(t, err)
@@ -78,7 +79,7 @@ func TestAPopWaitsForPartitionsThatOthersHaveCheckedOut(t *testing.T) {
 
 func TestAParkedPopClaimsWhenItsMessageIsDue(t *testing.T) {
 	t.Parallel()
-	for _, route := range []deliver.Route{deliver.Wildcard, deliver.Specific, deliver.Discover} {
+	for _, route := range hubRoutes {
 		synctest.Test(t, func(t *testing.T) {
 			const window = 3250 * time.Millisecond
 			b := setup(t, config.Flow{})

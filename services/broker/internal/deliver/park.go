@@ -88,7 +88,7 @@ func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, err
 // park registers the request before its first attempt.
 func (p *Parked) park() error {
 	parked := p.parked.Add(1)
-	if extra := p.req.ExtraWeight; parked+p.extra.Add(int64(extra)) > int64(max(p.cfg.Flow.MaxParked, 1+extra)) && extra != Uncounted {
+	if extra := p.req.ExtraWeight; parked+p.extra.Add(int64(extra)) > int64(max(p.cfg.MaxParked, 1+extra)) && extra != Uncounted {
 		p.parked.Add(-1)
 		p.UncountAsParked(extra)
 		return ErrOverloaded
@@ -333,24 +333,18 @@ func (p *Parked) onWake() mode {
 		return skip
 	}
 	p.rechecks.resetBackoff(p.watch)
-	if p.req.Route == Discover || p.req.Route == Specific && r&signal.Partition == 0 {
+	if p.req.Route == Discover || r&signal.Partition == 0 {
 		return probe
 	}
 	return claim
 }
 
-// topic returns what the request waits for. Pops of one topic are interchangeable: if one of them
+// topic returns what a request without a group waits for. Pops of one topic are interchangeable: if one of them
 // finds nothing, so would the others.
 func (p *popState) topic() signal.Topic {
 	q := &p.req.Query
-	t := signal.Topic{Tenant: p.req.Tenant, Class: q.Group}
-	switch p.req.Route {
-	case Wildcard:
-		t.Queue = p.req.Queue
-	case Specific:
-		t.Queue, t.Partition = p.req.Queue, p.req.Partition
-	case Discover:
-		t.Class = q.Group + "\x1f" + q.Namespace + "\x1f" + q.Task
+	if p.req.Route == Specific {
+		return signal.Topic{Tenant: p.req.Tenant, Queue: p.req.Queue, Partition: p.req.Partition, Class: q.Group}
 	}
-	return t
+	return signal.Topic{Tenant: p.req.Tenant, Class: q.Group + "\x1f" + q.Namespace + "\x1f" + q.Task}
 }

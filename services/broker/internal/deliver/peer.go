@@ -42,8 +42,6 @@ func (s *Service) ForPeer(woken func()) peers.ServedPop {
 func (r *peerPop) Claim(ctx context.Context, c *peers.Claim, respond func(*peers.Claimed) bool) peers.Reason {
 	r.leaveLine()
 	switch {
-	case r.HotList == nil:
-		return peers.Incompatible
 	case r.inMaintenance(), r.stopping():
 		return peers.Unavailable
 	case !r.joined:

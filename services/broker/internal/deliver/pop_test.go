@@ -72,24 +72,8 @@ func (b *fixture) Delivered(partition uuid.UUID, group, worker string, end int64
 // Keep ignores the partitions of a lease.
 func (*fixture) Keep(string, []settle.LeasedPartition, time.Duration) {}
 
-// setup makes a service without a hot list.
+// setup makes a fixture whose loops run.
 func setup(t testing.TB, cfg config.Flow) *fixture {
-	t.Helper()
-	return assemble(t, cfg, plain)
-}
-
-// setupRing makes one with a hot list, whose loops run.
-func setupRing(t testing.TB, cfg config.Flow) *fixture {
-	t.Helper()
-	return assemble(t, cfg, ringed)
-}
-
-const (
-	plain = iota
-	ringed
-)
-
-func assemble(t testing.TB, cfg config.Flow, kind int) *fixture {
 	t.Helper()
 	b := &fixture{store: &fakeStore{}, hub: signal.NewHub(), log: &bytes.Buffer{}}
 	var err error
@@ -100,15 +84,13 @@ func assemble(t testing.TB, cfg config.Flow, kind int) *fixture {
 	b.gate = brokertest.Admission(limits.AdmissionConfig{Slots: 2})
 	b.partitions = queues.NewPartitions(16)
 	options := queues.NewSettings(queues.SettingsConfig{}, b.store)
-	if kind == ringed {
-		b.list = hotlist.New(brokertest.Defaults(config.Hotlist{}), hotlist.Deps{
-			Store: b.store, Settings: options, Waker: b.hub, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
-		})
-		b.run(t, b.list.Run)
-	}
+	b.list = hotlist.New(brokertest.Defaults(config.Hotlist{}), hotlist.Deps{
+		Store: b.store, Settings: options, Waker: b.hub, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
+	})
+	b.run(t, b.list.Run)
 	b.svc = deliver.New(brokertest.Pops(cfg), deliver.Deps{
 		Store: b.store, Settings: options, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Registry: b,
-		Rounds: brokertest.Rounds{}.New(b.gate, brokertest.RoundStore{Claim: b.store.claimInRound}),
+		Rounds: brokertest.Rounds(b.gate, brokertest.RoundStore{Claim: b.store.claimInRound}),
 		IDs:    produce.NewIDs(), Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: slog.New(slog.NewTextHandler(b.log, nil)),
 	})
 	b.run(t, b.svc.Run)
@@ -361,4 +343,8 @@ func TestALeasedBatchIsRemembered(t *testing.T) {
 	_, err = b.svc.Pop(t.Context(), wildcard(q))
 	require.NoError(t, err)
 	require.Len(t, b.told, 2, "an acknowledged one is not")
+}
+
+func specific(q wire.PopQuery) deliver.Request {
+	return deliver.Request{Tenant: tenant, Route: deliver.Specific, Queue: "q", Partition: "p", Query: q}
 }

@@ -19,6 +19,8 @@ const (
 	// groupTick is how often a group looks at its ring without an announcement. That needs no query
 	// (invariant lost-hints).
 	groupTick = time.Second
+	// quickRechecks is the number of empty re-checks at the first interval. Each later one adds twice that interval.
+	quickRechecks = 3
 	// recheckShare limits the re-checks of a route to a part of the time.
 	recheckShare = 4
 	// recheckBatch is how many topics one statement asks about.
@@ -45,14 +47,14 @@ type watch struct {
 
 // rechecks holds the topics that have parked pops.
 type rechecks struct {
-	cfg     *config.Config
+	cfg     config.Flow
 	hub     *signal.Hub
 	mu      sync.Mutex // protects the fields below and the mutable fields of each watch
 	watches [routes]map[signal.Topic]*watch
 }
 
-func newRechecks(cfg *config.Config, hub *signal.Hub) *rechecks {
-	return &rechecks{cfg: cfg, hub: hub, watches: [routes]map[signal.Topic]*watch{{}, {}, {}}}
+func newRechecks(cfg config.Flow, hub *signal.Hub) *rechecks {
+	return &rechecks{cfg: cfg, hub: hub, watches: [routes]map[signal.Topic]*watch{Specific: {}, Discover: {}}}
 }
 
 // join adds a parked pop to its topic. The pop's first attempt counts as a re-check.
@@ -62,7 +64,7 @@ func (r *rechecks) join(t signal.Topic, req *Request) *watch {
 	w := r.watches[req.Route][t]
 	if w == nil {
 		w = &watch{topic: t, route: req.Route, target: req.pollTarget()}
-		w.due = time.Now().Add(recheckInterval(r.cfg.Flow, w.emptyChecks))
+		w.due = time.Now().Add(recheckInterval(r.cfg, w.emptyChecks))
 		r.watches[req.Route][t] = w
 	}
 	w.users++
@@ -96,7 +98,7 @@ func (r *rechecks) resetBackoff(w *watch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	w.emptyChecks = 0
-	if soon := time.Now().Add(recheckInterval(r.cfg.Flow, w.emptyChecks)); soon.Before(w.due) {
+	if soon := time.Now().Add(recheckInterval(r.cfg, w.emptyChecks)); soon.Before(w.due) {
 		w.due = soon
 	}
 }
@@ -152,7 +154,7 @@ func (r *rechecks) take(route Route) (due []*watch) {
 		}
 		due = append(due, w)
 		w.emptyChecks++
-		w.due = now.Add(recheckInterval(r.cfg.Flow, w.emptyChecks))
+		w.due = now.Add(recheckInterval(r.cfg, w.emptyChecks))
 	}
 	return due
 }
@@ -160,16 +162,13 @@ func (r *rechecks) take(route Route) (due []*watch) {
 // Polls returns the re-checks of the parked pops, for signal.RunPolls.
 func (s *Service) Polls() []signal.Poll {
 	polls := []signal.Poll{{Name: "groups", Every: groupTick, Run: func(context.Context) error { s.recheckGroups(); return nil }}}
-	for route := range routes {
+	for _, route := range []Route{Specific, Discover} {
 		polls = append(polls, signal.Poll{
 			Name: route.String() + " pops", Every: recheckTick, Share: recheckShare,
 			Run: func(ctx context.Context) error { return s.recheck(ctx, route) },
 		})
 	}
-	if s.HotList != nil {
-		polls = append(polls, signal.Poll{Name: "leases", Kicks: s.HotList.LeaseChecks(), Run: s.HotList.RunLeaseCheck})
-	}
-	return polls
+	return append(polls, signal.Poll{Name: "leases", Kicks: s.HotList.LeaseChecks(), Run: s.HotList.RunLeaseCheck})
 }
 
 // recheckGroups has each group look at its ring. That also tells the hot list which groups have waiting pops, and it
@@ -193,14 +192,8 @@ func (s *Service) recheckGroups() {
 // re-check repeats it.
 func (s *Service) recheck(ctx context.Context, route Route) error {
 	due := s.rechecks.take(route)
-	if s.HotList == nil || len(due) > 0 || s.extra.Load() > 0 { // fetches count there
+	if len(due) > 0 || s.extra.Load() > 0 { // fetches count there
 		s.Forwarder.NeedHints()
-	}
-	if route != Wildcard && !s.cfg.Flow.PendingGate {
-		for _, w := range due {
-			s.Hub.Found(w.topic)
-		}
-		return nil
 	}
 	for some := range slices.Chunk(due, recheckBatch) {
 		results, err := s.probe(ctx, route, some)
@@ -230,7 +223,7 @@ func (s *Service) probe(ctx context.Context, route Route, watches []*watch) ([]s
 	if route == Specific {
 		return s.Store.ProbePartitions(ctx, partitions)
 	}
-	return s.Store.Probe(ctx, route, targets)
+	return s.Store.ProbeLabels(ctx, targets)
 }
 
 // applyProbe wakes a pop of the topic now or when a hold ends, as the probe calls for.

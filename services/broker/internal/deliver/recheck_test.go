@@ -15,7 +15,7 @@ import (
 func TestPopsByLabelShareOneStatement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{PendingGate: true})
+		b := setup(t, config.Flow{})
 		var outs []<-chan result
 		for i := range 250 {
 			q := query(true, 10*time.Second)

@@ -34,7 +34,7 @@ func (b *fixture) ready() int { return b.list.Ready(tenant, "q", "g") }
 func TestFirstContactSearchesAndDerivesTheRing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 		b.store.pending = []store.PartitionRef{{ID: uuid.New(), Name: "b"}}
 		popped, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
@@ -56,7 +56,7 @@ func TestFirstContactSearchesAndDerivesTheRing(t *testing.T) {
 func TestWaitingPopsTakeTurnsToSearch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")}, []store.Popped{b.claimOf(t, "b", 0, "2")})
 		b.store.pending = []store.PartitionRef{{ID: uuid.New(), Name: "b"}}
 		var searches, delivered atomic.Int32
@@ -82,7 +82,7 @@ func TestWaitingPopsTakeTurnsToSearch(t *testing.T) {
 func TestCandidatesGoBackWithTheirResults(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.known(t, "took", "empty", "leased", "locked", "unjudged")
 		b.store.add([]store.Popped{b.claimOf(t, "took", 0, "1", "2")})
 		b.store.lastOffset = 200 // there is more
@@ -109,7 +109,7 @@ func TestCandidatesGoBackWithTheirResults(t *testing.T) {
 func TestAPopContinuesPastStaleCandidates(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.known(t, "a", "b", "c", "d", "e")
 		b.store.states = make(map[string]store.CandidateState)
 		for _, name := range []string{"a", "b", "c", "d", "e"} {
@@ -126,7 +126,7 @@ func TestAPopContinuesPastStaleCandidates(t *testing.T) {
 func TestAnEmptyRingCostsNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.known(t)
 		releases := b.exhaust(t) // not even a slot
 		q := query(true, 5*time.Second)
@@ -149,7 +149,7 @@ func TestParkedPopsShareOneQueryASecond(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const pops = 2000
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.known(t)
 		outs := make([]<-chan result, pops)
 		for i := range outs {
@@ -170,7 +170,7 @@ func TestSpecificPopsShareTheirProbes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const pops = 100
-		b := setupRing(t, config.Flow{PendingGate: true})
+		b := setup(t, config.Flow{})
 		outs := make([]<-chan result, pops)
 		req := deliver.Request{Tenant: tenant, Route: deliver.Specific, Queue: "q", Partition: "p", Query: query(true, 15*time.Second)}
 		for i := range outs {
@@ -189,7 +189,7 @@ func TestSpecificPopsShareTheirProbes(t *testing.T) {
 func TestAPopThatDoesNotWaitRevalidatesAnEmptyRingOnceASecond(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.known(t)
 		now := func() *deliver.Result {
 			popped, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
@@ -211,7 +211,7 @@ func TestAPopThatDoesNotWaitRevalidatesAnEmptyRingOnceASecond(t *testing.T) {
 func TestAnUnregisteredGroupIsRegistered(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.known(t, "a", "b")
 		b.store.unseeded = true
 		b.store.states = map[string]store.CandidateState{
@@ -238,7 +238,7 @@ func TestAnUnregisteredGroupIsRegistered(t *testing.T) {
 func TestAFailedClaimGivesItsCandidatesBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.known(t, "a", "b")
 		b.store.errs = []error{errRejected, errRejected} // in the round, and then alone
 		_, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
@@ -260,7 +260,7 @@ func TestWhatARoundClaimsForAClientThatLeftIsHandedBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				b := setupRing(t, config.Flow{})
+				b := setup(t, config.Flow{})
 				b.known(t)
 				popped, parked, err := b.svc.Begin(t.Context(), wildcard(query(true, 10*time.Second)))
 				require.NoError(t, err)
@@ -285,7 +285,7 @@ func TestWhatARoundClaimsForAClientThatLeftIsHandedBack(t *testing.T) {
 func TestCandidatesAreNotHeldInTheAdmissionQueue(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.known(t, "a")
 		releases := b.exhaust(t)
 		out := b.start(t.Context(), wildcard(query(false, 0)))
@@ -301,7 +301,7 @@ func TestCandidatesAreNotHeldInTheAdmissionQueue(t *testing.T) {
 func TestOnePopIsWokenForEachReadyPartition(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.known(t)
 		outs := make([]<-chan result, 10)
 		for i := range outs {
@@ -336,7 +336,7 @@ func TestOnePopIsWokenForEachReadyPartition(t *testing.T) {
 func TestMinPopWaitHoldsPopsOfTheRing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.store.minWait = 300
 		q := query(true, 10*time.Second)
 		q.Batch = 2
@@ -374,7 +374,7 @@ func TestMinPopWaitHoldsPopsOfTheRing(t *testing.T) {
 func TestANewMinPopWaitHoldsThePopsThatAlreadyWait(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.known(t)
 		q := query(true, 10*time.Second)
 		q.Batch = 2
@@ -408,7 +408,7 @@ func (b *fixture) exhaust(t *testing.T) (releases []func()) {
 func TestPagesThatAnotherBrokerLeftAreSeeded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, config.Flow{})
+		b := setup(t, config.Flow{})
 		b.store.mu.Lock()
 		b.store.pendingPages = 3
 		b.store.mu.Unlock()

@@ -143,7 +143,7 @@ func (p *popState) mustLeave() bool {
 // mayShare reports whether the pop's next claim is likely to be ordinary and small. The caller holds g.mu.
 func (p *popState) mayShare() bool {
 	recent, _ := p.sizes.Peek(p.source())
-	return p.cfg.PopFusion.Enabled && !p.alone && !p.conflation.All && recent.claim == 0 && p.memory.rejected == 0 && time.Now().After(p.group.aloneUntil)
+	return !p.alone && !p.conflation.All && recent.claim == 0 && p.memory.rejected == 0 && time.Now().After(p.group.aloneUntil)
 }
 
 // checkout takes the candidates of a claim from the ring, or returns nil. They are twice as many as the claim may deliver
@@ -242,10 +242,14 @@ func (g *group) throttled() bool {
 	return true
 }
 
+// throttleInterval is the time between the claims of a busy broker's group whose batches are not full. It is the latency
+// that the group pays for fewer and fuller claims.
+const throttleInterval = 20 * time.Millisecond
+
 // startThrottle follows the claims of a round, if they have left no partition ready. The caller holds g.mu.
 func (g *group) startThrottle() {
 	if g.Rounds.Busy() {
-		g.throttle.until = time.Now().Add(g.cfg.PopFusion.MaxPace)
+		g.throttle.until = time.Now().Add(throttleInterval)
 	}
 }
 
@@ -259,7 +263,7 @@ const leaseCheckWait = 2 * time.Second
 // with queen.ack, which the hot list has to ask the database about. The result is as for
 // hotlist.List.CheckLeases.
 func (s *Service) checkLeases(req *Request) <-chan struct{} {
-	if s.HotList == nil || req.Route != Wildcard || s.inMaintenance() {
+	if req.Route != Wildcard || s.inMaintenance() {
 		return nil
 	}
 	return s.HotList.CheckLeases(req.Tenant, req.Queue, req.Query.Group)

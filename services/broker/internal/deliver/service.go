@@ -93,8 +93,7 @@ type Store interface {
 	UndoAutoAck(ctx context.Context, partition uuid.UUID, group, worker string, first, last int64) (bool, error)
 	ReturnLeases(ctx context.Context, leases map[string][]store.CursorKey) ([]store.ReturnedLease, error)
 	ProbePartitions(ctx context.Context, partitions []store.LaneGroup) ([]store.Probe, error)
-	// Probe returns a probe for each target of the route Wildcard or Discover.
-	Probe(ctx context.Context, route Route, targets []store.PollTarget) ([]store.Probe, error)
+	ProbeLabels(ctx context.Context, targets []store.PollTarget) ([]store.Probe, error)
 	PopEstimate(ctx context.Context, tenant uuid.UUID, queue, group string, partitions, limit int) (int, error)
 	PartitionHasPending(ctx context.Context, tenant uuid.UUID, queue, partition, group string) (bool, error)
 	DiscoverHasPending(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (bool, error)
@@ -111,7 +110,7 @@ type Deps struct {
 	Settings   *queues.Settings
 	// DeadLetters stores the messages that reach maxDeliveries.
 	DeadLetters *settle.Filer
-	// HotList finds partitions for queue-wide pops in memory. If it is nil, the database searches.
+	// HotList finds partitions for queue-wide pops in memory.
 	HotList *hotlist.List
 	Calls   *dbcall.Recorder
 	// Rounds makes the claims of the pops that the hot list serves.
@@ -150,7 +149,7 @@ type Registry interface {
 // Service serves pops. It is safe for concurrent use.
 type Service struct {
 	Deps
-	cfg       *config.Config
+	cfg       config.Flow
 	metrics   *metrics
 	rechecks  *rechecks
 	groups    *groups
@@ -169,10 +168,10 @@ type Service struct {
 }
 
 // New builds a Service, and makes it the source of claims for deps.Rounds.
-func New(cfg *config.Config, deps Deps) *Service {
+func New(cfg config.Flow, deps Deps) *Service {
 	s := &Service{
 		Deps: deps, cfg: cfg, scratch: sync.Pool{New: func() any { return new(decoding) }},
-		groups: newGroups(), segments: newSegments(int64(cfg.Flow.SegmentCacheMB) << 20), rechecks: newRechecks(cfg, deps.Hub),
+		groups: newGroups(), segments: newSegments(int64(cfg.SegmentCacheMB) << 20), rechecks: newRechecks(cfg, deps.Hub),
 		unseeded: make(chan struct{}, 1), samples: make(chan *sample, dueSamples), unscanned: make(chan *group, maxSeeding),
 	}
 	s.metrics, s.conflicts.Every = newMetrics(deps.Meter, s), conflictLogEvery
@@ -254,10 +253,10 @@ func (s *Service) Pop(ctx context.Context, req Request) (*Result, error) {
 
 // recheckInterval returns the wait before the next re-check after n empty ones.
 func recheckInterval(c config.Flow, n int) time.Duration {
-	if n < c.Threshold {
+	if n < quickRechecks {
 		return min(c.InitialInterval, c.MaxInterval)
 	}
-	grown := float64(c.InitialInterval) * float64(n+1) * c.Multiplier
+	grown := float64(c.InitialInterval) * float64(n+1) * 2
 	return time.Duration(min(grown, float64(c.MaxInterval)))
 }
 
@@ -341,7 +340,7 @@ func (keepMessages) Finish(dst []byte, r *Result) []byte {
 // QUEEN_MAX_PARKED_POPS. It returns false if they do not fit. One request can always wait alone. Waiting
 // does not include such requests, because they need no poll.
 func (s *Service) CountAsParked(n int) bool {
-	if taken := s.extra.Add(int64(n)) + s.parked.Load(); taken > int64(max(s.cfg.Flow.MaxParked, n)) {
+	if taken := s.extra.Add(int64(n)) + s.parked.Load(); taken > int64(max(s.cfg.MaxParked, n)) {
 		s.UncountAsParked(n)
 		return false
 	}
@@ -351,30 +350,22 @@ func (s *Service) CountAsParked(n int) bool {
 // UncountAsParked undoes a successful CountAsParked.
 func (s *Service) UncountAsParked(n int) { s.extra.Add(-int64(n)) }
 
-// probeQueries has, for the routes that name no partition, a statement that probes many targets. The arrays are those
-// of their tenants, groups, queues, namespaces and tasks.
-var probeQueries = [routes]string{
-	Wildcard: probeEach + `queen.log_probe_queue_v1(t.queue, t.grp, t.tenant) AS p ORDER BY t.n`,
-	Discover: probeEach + `queen.log_probe_discovery_v1(t.namespace, t.task, t.grp, t.tenant) AS p ORDER BY t.n`,
-}
-
-const probeEach = `SELECT p.r_pending, p.r_held, COALESCE(p.r_due_us, 0) * interval '1 microsecond'
-	FROM unnest($1::uuid[], $2::text[], $3::text[], $4::text[], $5::text[]) WITH ORDINALITY AS t (tenant, grp, queue, namespace, task, n)
-	CROSS JOIN LATERAL `
-
 // DB is the Store of a broker.
 type DB struct {
 	*store.Store
 	Pool *pgdb.DB
 }
 
-// Probe implements Store.
-func (db DB) Probe(ctx context.Context, route Route, targets []store.PollTarget) ([]store.Probe, error) {
+// ProbeLabels implements Store.
+func (db DB) ProbeLabels(ctx context.Context, targets []store.PollTarget) ([]store.Probe, error) {
+	const query = `SELECT p.r_pending, p.r_held, COALESCE(p.r_due_us, 0) * interval '1 microsecond'
+		FROM unnest($1::uuid[], $2::text[], $3::text[], $4::text[]) WITH ORDINALITY AS t (tenant, grp, namespace, task, n)
+		CROSS JOIN LATERAL queen.log_probe_discovery_v1(t.namespace, t.task, t.grp, t.tenant) AS p ORDER BY t.n`
 	var tenants []uuid.UUID
-	var groups, queues, namespaces, tasks []string
+	var groups, namespaces, tasks []string
 	for _, t := range targets {
-		tenants, groups, queues = append(tenants, t.Tenant), append(groups, t.Group), append(queues, t.Queue)
+		tenants, groups = append(tenants, t.Tenant), append(groups, t.Group)
 		namespaces, tasks = append(namespaces, t.Namespace), append(tasks, t.Task)
 	}
-	return sqlcall.Rows[store.Probe](ctx, sqlcall.ForAll(db.Pool), "probe "+route.String(), probeQueries[route], tenants, groups, queues, namespaces, tasks)
+	return sqlcall.Rows[store.Probe](ctx, sqlcall.ForAll(db.Pool), "probe "+Discover.String(), query, tenants, groups, namespaces, tasks)
 }

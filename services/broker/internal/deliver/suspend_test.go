@@ -26,27 +26,25 @@ func everyRoute() map[string]deliver.Request {
 func TestSuspendedPopsReturnEmptyWithoutAQuery(t *testing.T) {
 	t.Parallel()
 	for name, req := range everyRoute() {
-		for kind, setup := range map[string]func(testing.TB, config.Flow) *fixture{"plain": setup, "ring": setupRing} {
-			t.Run(name+", "+kind, func(t *testing.T) {
-				t.Parallel()
-				synctest.Test(t, func(t *testing.T) {
-					b := setup(t, config.Flow{})
-					b.svc.Maintenance = func() bool { return true }
-					b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
-					before := len(b.store.calls)
-					for _, wait := range []bool{true, false} {
-						own := req // the kinds share it, and run at once
-						own.Query.Wait = wait
-						a := <-b.start(t.Context(), own)
-						require.NoError(t, a.err)
-						require.Nil(t, a.popped)
-						require.Zero(t, a.took)
-					}
-					require.Len(t, b.store.calls, before)
-					require.Zero(t, b.svc.Waiting())
-				})
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				b := setup(t, config.Flow{})
+				b.svc.Maintenance = func() bool { return true }
+				b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
+				before := len(b.store.calls)
+				for _, wait := range []bool{true, false} {
+					own := req
+					own.Query.Wait = wait
+					a := <-b.start(t.Context(), own)
+					require.NoError(t, a.err)
+					require.Nil(t, a.popped)
+					require.Zero(t, a.took)
+				}
+				require.Len(t, b.store.calls, before)
+				require.Zero(t, b.svc.Waiting())
 			})
-		}
+		})
 	}
 }
 
@@ -71,6 +69,7 @@ func TestWaitingPopsEndWhenTheyAreSuspended(t *testing.T) {
 					require.Equal(t, 2*time.Second, a.took)
 				}
 				suspended.Store(false)
+				b.list.Mark(tenant, "q", "p", 1)
 				a := <-b.start(t.Context(), req)
 				require.Len(t, a.popped.Messages(), 1, "and goes on afterwards")
 			})

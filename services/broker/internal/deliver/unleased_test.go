@@ -15,7 +15,7 @@ import (
 // leasedRing returns a ring whose only partition is leased up to offset 0, and ends at last.
 func leasedRing(t *testing.T, last int64) *fixture {
 	t.Helper()
-	b := setupRing(t, config.Flow{})
+	b := setup(t, config.Flow{})
 	b.known(t)
 	require.Nil(t, b.popOnce(t, 0), "the database confirms the empty ring")
 	b.list.Mark(tenant, "q", "p", 1)

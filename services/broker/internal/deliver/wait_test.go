@@ -2,6 +2,7 @@ package deliver_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,8 +58,8 @@ func TestReChecksBackOff(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, config.Flow{})
-		<-b.start(t.Context(), wildcard(query(true, 5*time.Second)))
-		require.Equal(t, 1, b.store.count("wildcard"), "the first attempt is a claim; the probe says that no other is worth it")
+		<-b.start(t.Context(), specific(query(true, 5*time.Second)))
+		require.Equal(t, 1, b.store.count("specific"), "the first attempt is a claim; the probe says that no other is worth it")
 		var gaps []int64
 		for i := 1; i < len(b.store.calls); i++ {
 			gaps = append(gaps, b.store.calls[i].at.Sub(b.store.calls[i-1].at).Milliseconds())
@@ -77,11 +78,11 @@ func TestAWakeIsServedAtOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				b := setup(t, config.Flow{PendingGate: true})
+				b := setup(t, config.Flow{})
 				out := b.start(t.Context(), req)
 				time.Sleep(4 * time.Second)
 				b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
-				b.hub.Wake(tenant, "q", "p")
+				b.list.Mark(tenant, "q", "p", 1)
 				a := <-out
 				require.NoError(t, a.err)
 				require.Len(t, a.popped.Messages(), 1)
@@ -98,35 +99,25 @@ func TestMessagesThatOnlyTimeMakesVisibleAreFound(t *testing.T) {
 		b := setup(t, config.Flow{})
 		b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
 		b.store.due = time.Now().Add(2500 * time.Millisecond)
-		a := <-b.start(t.Context(), wildcard(query(true, 10*time.Second)))
+		a := <-b.start(t.Context(), specific(query(true, 10*time.Second)))
 		require.NotNil(t, a.popped)
 		require.LessOrEqual(t, a.took, 3500*time.Millisecond)
 	})
 }
 
-func TestPendingGateCanBeSwitchedOffExceptForWildcard(t *testing.T) {
+func TestAReCheckProbesInsteadOfClaiming(t *testing.T) {
 	t.Parallel()
 	for name, req := range map[string]deliver.Request{
 		"specific": {Tenant: tenant, Route: deliver.Specific, Queue: "q", Partition: "p", Query: query(true, time.Second)},
 		"discover": {Tenant: tenant, Route: deliver.Discover, Query: query(true, time.Second)},
-		"wildcard": wildcard(query(true, time.Second)),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				off := setup(t, config.Flow{})
-				<-off.start(t.Context(), req)
-				if name == "wildcard" {
-					require.Positive(t, off.store.count("pending"))
-					require.Equal(t, 1, off.store.count(name))
-					return
-				}
-				require.Zero(t, off.store.count("pending"))
-				require.Greater(t, off.store.count(name), 1)
-				on := setup(t, config.Flow{PendingGate: true})
-				<-on.start(t.Context(), req)
-				require.Positive(t, on.store.count("pending"))
-				require.Equal(t, 1, on.store.count(name))
+				b := setup(t, config.Flow{})
+				<-b.start(t.Context(), req)
+				require.Positive(t, b.store.count("pending"))
+				require.Equal(t, 1, b.store.count(name))
 			})
 		})
 	}
@@ -155,7 +146,7 @@ func TestAnEmptyWakeUpResetsTheBackOff(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, config.Flow{})
-		out := b.start(t.Context(), wildcard(query(true, 10*time.Second)))
+		out := b.start(t.Context(), specific(query(true, 10*time.Second)))
 		time.Sleep(5500 * time.Millisecond)
 		before := b.store.total()
 		b.hub.Wake(tenant, "q", "p")
@@ -188,8 +179,8 @@ func TestWakeOfALeavingClientServesAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, config.Flow{})
 		ctx, cancel := context.WithCancel(t.Context())
-		first := b.start(ctx, wildcard(query(true, 20*time.Second)))
-		second := b.start(t.Context(), wildcard(query(true, 20*time.Second)))
+		first := b.start(ctx, specific(query(true, 20*time.Second)))
+		second := b.start(t.Context(), specific(query(true, 20*time.Second)))
 		time.Sleep(5 * time.Second)
 		b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
 		cancel()
@@ -211,14 +202,14 @@ func TestManyParkedPopsShareTheirReChecks(t *testing.T) {
 		b.store.hidden = true // leased or delayed: the probe alone cannot help
 		outs := make([]<-chan result, 0, pops)
 		for range pops {
-			outs = append(outs, b.start(t.Context(), wildcard(query(true, 15*time.Second))))
+			outs = append(outs, b.start(t.Context(), specific(query(true, 15*time.Second))))
 			time.Sleep(5 * time.Millisecond)
 		}
 		b.store.mu.Lock()
 		b.store.calls = nil
 		b.store.mu.Unlock()
 		time.Sleep(10 * time.Second)
-		looks := b.store.count("wildcard")
+		looks := b.store.count("specific")
 		require.Less(t, looks, 60, "of %d parked pops in ten seconds", pops)
 		require.Greater(t, looks, 7)
 		for _, out := range outs {
@@ -231,8 +222,8 @@ func TestOverload(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, config.Flow{MaxParked: 1})
-		parked := b.start(t.Context(), wildcard(query(true, 15*time.Second)))
-		a := <-b.start(t.Context(), wildcard(query(true, 15*time.Second)))
+		parked := b.start(t.Context(), specific(query(true, 15*time.Second)))
+		a := <-b.start(t.Context(), specific(query(true, 15*time.Second)))
 		require.ErrorIs(t, a.err, deliver.ErrOverloaded)
 
 		releases := make([]func(), 0, 2)
@@ -241,10 +232,10 @@ func TestOverload(t *testing.T) {
 			require.NoError(t, err)
 			releases = append(releases, release)
 		}
-		a = <-b.start(t.Context(), wildcard(query(false, 0)))
+		a = <-b.start(t.Context(), specific(query(false, 0)))
 		require.ErrorIs(t, a.err, deliver.ErrOverloaded)
 		require.Equal(t, limits.MaxWaitDefault, a.took)
-		require.Equal(t, 1, b.store.count("wildcard"))
+		require.Equal(t, 1, b.store.count("specific"))
 
 		// The parked one only misses re-checks.
 		b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
@@ -266,12 +257,14 @@ func TestMinPopWaitHoldsTheClaim(t *testing.T) {
 			[]store.Popped{b.claimOf(t, "p", 0, "5")}, []store.Popped{b.claimOf(t, "p", 0, "6", "7")})
 		q := query(true, 10*time.Second)
 		q.Batch = 2
-		for _, want := range []time.Duration{
+		for i, want := range []time.Duration{
 			0, // a full batch is there
 			0,
 			300 * time.Millisecond, // one message short
 			0,
 		} {
+			synctest.Wait() // the ring exists after the first pop
+			b.list.Mark(tenant, "q", fmt.Sprint("full", i), 1)
 			a := <-b.start(t.Context(), wildcard(q))
 			require.NotNil(t, a.popped)
 			require.Equal(t, want, a.took)
@@ -284,9 +277,10 @@ func TestMinPopWaitHoldsTheClaim(t *testing.T) {
 		one.Batch = 1
 		now := q
 		now.Wait = false
-		for _, req := range []deliver.Request{
+		for i, req := range []deliver.Request{
 			wildcard(one), wildcard(now), {Tenant: tenant, Route: deliver.Specific, Queue: "q", Partition: "p", Query: q},
 		} {
+			b.list.Mark(tenant, "q", fmt.Sprint("other", i), 1)
 			a := <-b.start(t.Context(), req)
 			require.NotNil(t, a.popped)
 			require.Zero(t, a.took)
@@ -342,12 +336,16 @@ func TestNowMeansTheDatabaseTimeOfTheFirstAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, config.Flow{})
 		req := deliver.Request{Tenant: tenant, Route: deliver.Specific, Queue: "q", Partition: "p", Query: query(true, 5*time.Second)}
-		req.Query.SubFrom = "now"
+		req.Query.SubFrom, b.store.hidden = "now", true
 		first := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339Nano)
 		require.NoError(t, (<-b.start(t.Context(), req)).err)
 		synctest.Wait()
-		for i, want := range []string{"now", first, first} {
-			require.Equal(t, want, b.store.calls[i].args.SubFrom)
+		var starts []string
+		for _, c := range b.store.calls {
+			if c.name == "specific" {
+				starts = append(starts, c.args.SubFrom)
+			}
 		}
+		require.Equal(t, []string{"now", first, first}, starts[:3])
 	})
 }

@@ -35,7 +35,7 @@ type fixture struct {
 func setup(t testing.TB, cfg config.Hotlist) *fixture {
 	b := &fixture{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}}, waker: &fakeWaker{}}
 	b.clock = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	l := New(withDefaults(cfg), Deps{
+	l := New(brokertest.Defaults(cfg), Deps{
 		Store: b.store, Settings: queues.NewSettings(queues.SettingsConfig{Now: b.now}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t), Now: b.now,
 	})
 	b.List = l
@@ -300,10 +300,3 @@ func (w *fakeWaker) take() []string {
 }
 
 var rescanEvery = brokertest.Defaults(config.Hotlist{}).Reseed
-
-// withDefaults leaves the idle sweep off unless cfg has it.
-func withDefaults(cfg config.Hotlist) config.Hotlist {
-	all := brokertest.Defaults(cfg)
-	all.IdleSweep = cfg.IdleSweep
-	return all
-}

@@ -9,9 +9,6 @@ import (
 // Hold parks a partition in the ring of one group, because an ack left it waiting for wait, or halted
 // if wait is negative.
 func (l *List) Hold(tenant uuid.UUID, queue, partition, group string, wait time.Duration) {
-	if l == nil {
-		return
-	}
 	if wait < 0 {
 		wait = HoldMax
 	}

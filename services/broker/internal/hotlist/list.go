@@ -19,17 +19,18 @@ type key struct {
 	queue  string
 }
 
-// List is the hot list of one broker. It is safe for concurrent use, and a nil List stores nothing.
+// List is the hot list of one broker. It is safe for concurrent use.
 // The wheel and background rescans need Run to be running. The owner polls with Watch and RunLeaseCheck.
 type List struct {
-	cfg     config.Hotlist
-	deps    Deps
-	limits  limits
-	start   time.Time
-	seed    maphash.Seed
-	metrics *metrics
-	byID    idIndex
-	stats   rescanStats
+	cfg       config.Hotlist
+	deps      Deps
+	limits    limits
+	idleSweep time.Duration
+	start     time.Time
+	seed      maphash.Seed
+	metrics   *metrics
+	byID      idIndex
+	stats     rescanStats
 
 	leaseChecks leaseChecks
 	known       knownPushes
@@ -57,7 +58,7 @@ func New(cfg config.Hotlist, deps Deps) *List {
 		deps.Now = time.Now
 	}
 	l := &List{
-		cfg: cfg, deps: deps, limits: limits{PageSize, MaxPages, MaxPartitions}, start: deps.Now(), seed: maphash.MakeSeed(),
+		cfg: cfg, deps: deps, limits: limits{PageSize, MaxPages, MaxPartitions}, idleSweep: idleSweep, start: deps.Now(), seed: maphash.MakeSeed(),
 		queues: make(map[key]*queue), serial: make(map[uint32]*queue),
 		timerKick: make(chan struct{}, 1), rescanKick: make(chan struct{}, 1), leaseChecks: leaseChecks{kick: make(chan struct{}, 1)},
 	}
@@ -78,9 +79,6 @@ func (l *List) queue(tenant uuid.UUID, name string) *queue {
 
 // ring returns the ring of a group, or nil.
 func (l *List) ring(tenant uuid.UUID, queue, group string) *ring {
-	if l == nil {
-		return nil
-	}
 	if q := l.queue(tenant, queue); q != nil {
 		return q.find(group)
 	}
@@ -110,9 +108,6 @@ func (l *List) rings() []*ring {
 // Mark marks a partition in every group except those in claimedBy, whose claims have seen the messages, and wakes
 // pops. An empty partition means that the partition is unknown, and requests a rescan of all rings of the queue.
 func (l *List) Mark(tenant uuid.UUID, queue, partition string, count int, claimedBy ...string) {
-	if l == nil {
-		return
-	}
 	if q := l.queue(tenant, queue); q != nil {
 		if partition == "" {
 			q.requestRescan()
@@ -127,9 +122,6 @@ func (l *List) Mark(tenant uuid.UUID, queue, partition string, count int, claime
 // unsettled messages. An empty partition means that all cursors of the group moved, and requests a
 // repair of its ring.
 func (l *List) MarkGroup(tenant uuid.UUID, queue, partition, group string) {
-	if l == nil {
-		return
-	}
 	if q := l.queue(tenant, queue); q != nil {
 		if partition == "" {
 			q.requestRepair(group)
@@ -142,9 +134,6 @@ func (l *List) MarkGroup(tenant uuid.UUID, queue, partition, group string) {
 
 // Promote unparks a partition after a lease ended with its whole batch settled.
 func (l *List) Promote(partition uuid.UUID, group string, lease LeaseTag) {
-	if l == nil {
-		return
-	}
 	l.locate(partition, func(q *queue, number int32) { q.promote(number, partition, group, lease) })
 }
 
@@ -164,9 +153,6 @@ func (l *List) locate(partition uuid.UUID, f func(q *queue, number int32)) {
 // Drained reports whether a group is known to have no messages beyond its lease on a partition, neither there nor in
 // a ready partition of the same queue.
 func (l *List) Drained(partition uuid.UUID, group string) (drained bool) {
-	if l == nil {
-		return false
-	}
 	l.locate(partition, func(q *queue, number int32) { drained = drained || q.drained(number, partition, group) })
 	return drained
 }
@@ -221,9 +207,6 @@ func (l *List) Announced(tenant uuid.UUID, queue, group string) (n int64, ok boo
 // Oldest returns how long the oldest ready partition has been waiting, and how many are ready. Rings without recent
 // pops or with a rate limit are excluded, because their backlog does not show how well consumers are being served.
 func (l *List) Oldest() (oldestReady time.Duration, ready int) {
-	if l == nil {
-		return 0, 0
-	}
 	now := l.now()
 	for _, r := range l.rings() {
 		limited, _ := r.limitState()
@@ -237,17 +220,11 @@ func (l *List) Oldest() (oldestReady time.Duration, ready int) {
 
 // DropQueue removes a queue.
 func (l *List) DropQueue(tenant uuid.UUID, queue string) {
-	if l == nil {
-		return
-	}
 	l.drop(key{tenant, queue}, nil)
 }
 
 // Reset removes all queues, so that the next pops search the database.
 func (l *List) Reset() {
-	if l == nil {
-		return
-	}
 	for _, q := range l.all() {
 		l.drop(q.key, nil)
 	}
@@ -274,9 +251,6 @@ func (l *List) drop(k key, may func(q *queue) bool) {
 
 // DropGroup removes a group from a queue, or from all of the tenant's queues if queue is empty.
 func (l *List) DropGroup(tenant uuid.UUID, queue, group string) {
-	if l == nil {
-		return
-	}
 	for _, q := range l.all() {
 		if q.tenant == tenant && (queue == "" || q.queue == queue) {
 			q.dropGroup(group)
@@ -294,9 +268,6 @@ func (l *List) DropUnused(tenant uuid.UUID, queue, group string) {
 
 // Changed invalidates the settings of a queue. SQL applies the window until they are reloaded.
 func (l *List) Changed(tenant uuid.UUID, queue string) {
-	if l == nil {
-		return
-	}
 	if q := l.queue(tenant, queue); q != nil {
 		q.invalidateSettings()
 		wakeup.Send(l.rescanKick)

@@ -15,10 +15,6 @@ import (
 
 // Run runs the list's background loops until ctx ends.
 func (l *List) Run(ctx context.Context) error {
-	if l == nil {
-		<-ctx.Done()
-		return nil
-	}
 	var g errgroup.Group
 	for _, loop := range []func(context.Context){l.timerLoop, l.rescanLoop, l.sweepLoop} {
 		g.Go(func() error { loop(ctx); return nil })

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/store"
@@ -25,7 +26,7 @@ func live(t *testing.T, cfg config.Hotlist, test func(t *testing.T, b *fixture))
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		b := &fixture{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}, recent: map[string][]store.PartitionRef{}}, waker: &fakeWaker{woken: make(chan struct{}, 1)}}
-		l := New(withDefaults(cfg), Deps{Store: b.store, Settings: queues.NewSettings(queues.SettingsConfig{}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t)})
+		l := New(brokertest.Defaults(cfg), Deps{Store: b.store, Settings: queues.NewSettings(queues.SettingsConfig{}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t)})
 		b.List = l
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
@@ -254,9 +255,9 @@ func TestCheckoutIsFairAndStopsWhenTheBatchIsCovered(t *testing.T) {
 
 func TestRunSweepsReportsAndReloadsSettings(t *testing.T) {
 	t.Parallel()
-	live(t, config.Hotlist{IdleSweep: time.Minute}, func(t *testing.T, b *fixture) {
+	live(t, config.Hotlist{}, func(t *testing.T, b *fixture) {
 		require.NoError(t, b.Reseed(t.Context(), tenant, "other", "g"))
-		for range 200 {
+		for range 3*idleSweep/time.Second + 20 {
 			b.ask()
 			time.Sleep(time.Second)
 		}
@@ -276,7 +277,8 @@ func TestPushersAndPoppersInParallel(t *testing.T) {
 	t.Parallel()
 	const pushers, poppers, perPusher, partitions = 4, 4, 500, 40
 	db := &sharedDatabase{left: map[string]int{}}
-	l := New(withDefaults(config.Hotlist{IdleSweep: 20 * time.Millisecond, Reseed: time.Second}), Deps{Store: db, Settings: queues.NewSettings(queues.SettingsConfig{}, db), Waker: noopWaker{}, Meter: noop.Meter{}, Logger: logtest.New(t)})
+	l := New(brokertest.Defaults(config.Hotlist{Reseed: time.Second}), Deps{Store: db, Settings: queues.NewSettings(queues.SettingsConfig{}, db), Waker: noopWaker{}, Meter: noop.Meter{}, Logger: logtest.New(t)})
+	l.idleSweep = 20 * time.Millisecond
 	ctx, cancel := context.WithCancel(t.Context())
 	var background, work sync.WaitGroup
 	background.Go(func() { _ = l.Run(ctx) })
@@ -398,7 +400,6 @@ func TestPollRunsTheWatchQueryImmediately(t *testing.T) {
 		require.Equal(t, Served, state)
 		require.Equal(t, began, time.Now())
 	})
-	require.NoError(t, (*List)(nil).Watch(t.Context(), nil, true))
 }
 
 func (*sharedDatabase) HotlistUnleased(context.Context, []store.LaneGroup) ([]int, error) {

@@ -109,9 +109,6 @@ func (w *rescanState) cold(now, watched int64, interval time.Duration) bool {
 // Calls that are waiting for the next pass share it. The caller must not hold an admission slot,
 // because the rescan acquires its own and may take seconds.
 func (l *List) Reseed(ctx context.Context, tenant uuid.UUID, queue, group string) error {
-	if l == nil {
-		return nil
-	}
 	return l.ensure(tenant, queue, group).reseed(ctx)
 }
 

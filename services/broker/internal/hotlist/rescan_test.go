@@ -411,32 +411,6 @@ func TestRecreatedPartitionIsFoundByItsNewID(t *testing.T) {
 	require.Equal(t, ready, b.stateOf("p"))
 }
 
-func TestNilListRemembersNothing(t *testing.T) {
-	t.Parallel()
-	var l *List
-	l.Mark(tenant, "q", "p", 1)
-	l.Mark(tenant, "q", "p", 1)
-	l.MarkGroup(tenant, "q", "p", "g")
-	l.Promote(uuid.New(), "g", CurrentLease)
-	l.DropQueue(tenant, "q")
-	l.DropGroup(tenant, "q", "g")
-	l.Changed(tenant, "q")
-	require.NoError(t, l.Reseed(t.Context(), tenant, "q", "g"))
-	c, state := l.Checkout(tenant, "q", "g", 1, 1, nil)
-	require.Equal(t, Unknown, state)
-	c.Return(nil)
-	c.Abandon()
-	require.Nil(t, c.Partitions())
-	require.False(t, c.SkipWindow())
-	require.Zero(t, l.Ready(tenant, "q", "g"))
-	age, n := l.Oldest()
-	require.Zero(t, age)
-	require.Zero(t, n)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	require.NoError(t, l.Run(ctx))
-}
-
 func TestWatchMarksRecentlyWrittenPartitions(t *testing.T) {
 	t.Parallel()
 	b := setup(t, config.Hotlist{})
@@ -499,6 +473,5 @@ func TestRepairWithoutARingDoesNothing(t *testing.T) {
 	b.reseed()
 	pages := b.store.pages
 	require.NoError(t, b.Repair(t.Context(), tenant, "q", "another"))
-	require.NoError(t, (*List)(nil).Repair(t.Context(), tenant, "q", "g"))
 	require.Equal(t, pages, b.store.pages, "a group without a ring is not rescanned")
 }

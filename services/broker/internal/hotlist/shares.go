@@ -122,9 +122,6 @@ func (f *shares) refund(i int32, offset int64) {
 // Refund reports that a group's lease has ended at an offset. The messages after it will be claimed again, and a share
 // that was charged for them every time would get far less than its weight.
 func (l *List) Refund(partition uuid.UUID, group string, offset int64) {
-	if l == nil {
-		return
-	}
 	l.locate(partition, func(q *queue, number int32) {
 		q.mu.RLock()
 		defer q.mu.RUnlock()

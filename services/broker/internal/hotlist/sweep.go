@@ -8,12 +8,11 @@ import (
 	"github.com/google/uuid"
 )
 
+// idleSweep is how long an unused queue is remembered. It is long, because forgetting one costs its next pop a rescan.
+const idleSweep = 5 * time.Minute
+
 func (l *List) sweepLoop(ctx context.Context) {
-	if l.cfg.IdleSweep <= 0 {
-		<-ctx.Done()
-		return
-	}
-	every(ctx, l.cfg.IdleSweep, nil, func(context.Context) time.Duration {
+	every(ctx, l.idleSweep, nil, func(context.Context) time.Duration {
 		l.sweep()
 		return 0
 	})

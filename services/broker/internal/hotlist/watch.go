@@ -15,9 +15,6 @@ import (
 
 // Watched reports whether any ring has waiting pops.
 func (l *List) Watched() bool {
-	if l == nil {
-		return false
-	}
 	now := l.now()
 	return slices.ContainsFunc(l.rings(), func(r *ring) bool { return r.hasWaiters(now) })
 }
@@ -26,9 +23,6 @@ func (l *List) Watched() bool {
 // queue has changed. With complete, changed covers all that has happened since the last such call, which comes every
 // WatchTick. A ring that missed one, because it failed or no pop was waiting, is then read back to its last.
 func (l *List) Watch(ctx context.Context, changed func(tenant uuid.UUID, queue string) bool, complete bool) error {
-	if l == nil {
-		return nil
-	}
 	var steady, behind []*ring
 	now, longest := l.now(), time.Duration(0)
 	for _, r := range l.rings() {
@@ -114,9 +108,6 @@ type knownPushes struct {
 // Stored records a push whose messages the caller announces, so that the watch query leaves it out. The query
 // would otherwise look up every partition of it, and cause an empty claim for those that are consumed meanwhile.
 func (l *List) Stored(push store.KnownPush) {
-	if l == nil {
-		return
-	}
 	k := &l.known
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -128,9 +119,6 @@ func (l *List) Stored(push store.KnownPush) {
 
 // Known returns the pushes that were recorded within a time.
 func (l *List) Known(within time.Duration) []store.KnownPush {
-	if l == nil {
-		return nil
-	}
 	k := &l.known
 	k.mu.Lock()
 	defer k.mu.Unlock()

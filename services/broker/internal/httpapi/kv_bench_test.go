@@ -57,7 +57,7 @@ func BenchmarkBatch(b *testing.B) {
 	require.NoError(b, err)
 	b.Cleanup(db.Close)
 	gate := brokertest.Quotas(limits.QuotaConfig{}, store.New(db), logtest.New(b))
-	keys := kv.New(brokertest.KV(config.KV{}), kv.Deps{Store: store.New(db), Gate: gate, Meter: noop.Meter{}})
+	keys := kv.New(brokertest.Defaults(config.KV{}), 32, kv.Deps{Store: store.New(db), Gate: gate, Meter: noop.Meter{}})
 	s := setup(b, func(d *parts) { d.kv.Keys, d.MaxInflightBytes = keys, 64<<20 })
 	const clients = 32
 	s.client.Transport = &http.Transport{MaxIdleConnsPerHost: clients}

@@ -60,7 +60,7 @@ func setupKeys(t testing.TB, cfg limits.QuotaConfig) (*keysBundle, *failing) {
 	b.quotas = brokertest.Quotas(cfg, db, logtest.New(t))
 	require.NoError(t, b.quotas.Start(t.Context()))
 	faults := &failing{Store: db}
-	keys := kv.New(brokertest.KV(config.KV{}), kv.Deps{Store: faults, Gate: b.quotas, Meter: noop.Meter{}})
+	keys := kv.New(brokertest.Defaults(config.KV{}), 32, kv.Deps{Store: faults, Gate: b.quotas, Meter: noop.Meter{}})
 	b.bundle = setup(t, func(d *parts) {
 		d.kv.Keys, d.adminRoutes.Switches, d.admin.Switches = keys, b.quotas, b.quotas
 	})
@@ -353,7 +353,7 @@ func TestKeyDatabaseErrorStatuses(t *testing.T) {
 func TestUnreadableKeyResultsAreServerErrors(t *testing.T) {
 	t.Parallel()
 	for response, reason := range map[string]string{"": "kv_result_missing", "null": "kv_result_missing", `{"a":1}`: "kv_result_unreadable"} {
-		keys := kv.New(brokertest.KV(config.KV{}), kv.Deps{Store: fixed(response), Gate: openGate{}, Meter: noop.Meter{}})
+		keys := kv.New(brokertest.Defaults(config.KV{}), 32, kv.Deps{Store: fixed(response), Gate: openGate{}, Meter: noop.Meter{}})
 		b := &keysBundle{bundle: setup(t, func(d *parts) { d.kv.Keys = keys })}
 		b.rejected("GET", "/api/v1/kv/n/k", "", 500, "kv_error", reason)
 	}

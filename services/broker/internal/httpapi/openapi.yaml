@@ -4972,8 +4972,7 @@ components:
       in: query
       description: |
         Lets the broker choose whichever of `batch` and `partitions` is omitted. It applies to a pop
-        from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults, as
-        all do if the broker has autopilot or its hot list switched off.
+        from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults.
       schema: {type: boolean, default: false}
     queue:
       name: queue

@@ -23,6 +23,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/brokertest"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
@@ -72,9 +73,12 @@ func setupParking(t *testing.T, adjust ...func(*parts)) *parking {
 	memo := queues.NewPartitions(16)
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
+	options := queues.NewSettings(queues.SettingsConfig{}, p.store)
+	// No loop builds a ring, so every attempt of a pop searches the store.
+	list := hotlist.New(brokertest.Defaults(config.Hotlist{}), hotlist.Deps{Settings: options, Waker: p.hub, Meter: noop.Meter{}})
 	p.svc = deliver.New(brokertest.Pops(config.Flow{}), deliver.Deps{
-		Store: p.store, Settings: queues.NewSettings(queues.SettingsConfig{}, p.store), Reader: reader, Admission: gate, Hub: p.hub,
-		Rounds:     brokertest.Rounds{}.New(gate, brokertest.RoundStore{}),
+		Store: p.store, Settings: options, HotList: list, Reader: reader, Admission: gate, Hub: p.hub,
+		Rounds:     brokertest.Rounds(gate, brokertest.RoundStore{}),
 		Partitions: memo, IDs: produce.NewIDs(), Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	p.bundle = setup(t, append(adjust, func(d *parts) { d.messages.Pops = p.svc })...)

@@ -1,6 +1,7 @@
 package limits
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -47,7 +48,8 @@ type classState struct {
 
 // NewAdmission returns an Admission with all slots free.
 func NewAdmission(cfg AdmissionConfig, meter metric.Meter) *Admission {
-	g := &Admission{cfg: cfg.resolve()}
+	cfg.MaxWait = cmp.Or(cfg.MaxWait, MaxWaitDefault)
+	g := &Admission{cfg: cfg}
 	g.createMetrics(meter)
 	return g
 }
@@ -161,7 +163,7 @@ func (g *Admission) queueFull(c Class) bool {
 
 // admits reports whether a class may take a slot.
 func (g *Admission) admits(c Class) bool {
-	return g.total < g.cfg.Slots && g.classes[c].inUse < g.cfg.perClass
+	return g.total < g.cfg.Slots && g.classes[c].inUse < g.cfg.perClass()
 }
 
 func (g *Admission) take(c Class) {
@@ -206,7 +208,7 @@ func (g *Admission) next() (best Class, found bool) {
 		if below || l.waiting.len == 0 || !g.admits(c) {
 			continue
 		}
-		below = l.inUse < int(g.cfg.shares[c]*float64(g.cfg.Slots))
+		below = l.inUse < int(c.share()*float64(g.cfg.Slots))
 		if below || !found || g.start(c) < g.start(best) {
 			best, found = c, true
 		}
@@ -217,7 +219,7 @@ func (g *Admission) next() (best Class, found bool) {
 	if !below {
 		g.turn = g.start(best)
 	}
-	g.classes[best].turn = min(g.start(best)+1/g.cfg.shares[best], g.turn+maxLead/g.cfg.shares[best])
+	g.classes[best].turn = min(g.start(best)+1/best.share(), g.turn+maxLead/best.share())
 	return best, true
 }
 

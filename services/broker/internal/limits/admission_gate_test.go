@@ -186,18 +186,6 @@ func TestNoClassStarvesWhateverTheBudget(t *testing.T) {
 	}
 }
 
-func TestAClassWithoutAShareIsServedLastButServed(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		g := newAdmission(t, limits.AdmissionConfig{Slots: 1, SharePush: 1, SharePop: 1e-9, ShareAck: 1e-9, ShareMaint: 1e-9})
-		served := load(t, g, 5, 4*time.Second)
-		require.Greater(t, served[limits.ClassPush], 3500)
-		for _, c := range []limits.Class{limits.ClassPop, limits.ClassAck, limits.ClassMaint} {
-			require.Positive(t, served[c], c)
-		}
-	})
-}
-
 func TestRequestsThatShareATransactionAreCountedWithTheQueue(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

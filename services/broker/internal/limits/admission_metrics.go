@@ -49,7 +49,7 @@ func (g *Admission) Rates(s *rates.Sample) {
 		l := &g.classes[c]
 		// The format is "in use/limit +waiting". waiting includes the requests that wait for a
 		// shared transaction.
-		text := strconv.Itoa(l.inUse) + "/" + strconv.Itoa(min(g.cfg.perClass, g.cfg.Slots)) + " +" + strconv.Itoa(l.waiting.len+l.entered)
+		text := strconv.Itoa(l.inUse) + "/" + strconv.Itoa(min(g.cfg.perClass(), g.cfg.Slots)) + " +" + strconv.Itoa(l.waiting.len+l.entered)
 		perClass = append(perClass, slog.String(c.String(), text)) //nolint:sloglint // the classes are named once
 		if l.waiting.head != nil {
 			oldest = max(oldest, now.Sub(l.waiting.head.since))

@@ -105,7 +105,7 @@ func (k *Quotas) maxAge(failed bool) time.Duration {
 func (k *Quotas) countHot() {
 	hot := int64(0)
 	for _, t := range k.tenants.Values() {
-		if t.isHot(k.cfg.HotPercent) {
+		if t.isHot() {
 			hot++
 		}
 	}
@@ -200,6 +200,11 @@ const (
 	// pauseRetry is the Retry-After of a request that a switch rejected. It is long because
 	// switches are changed by hand.
 	pauseRetry = 5 * time.Second
+	// releasePercent is the share of a quota below which a blocked tenant may write again. The gap keeps a tenant at its
+	// limit from being blocked and released in turn.
+	releasePercent = 90
+	// hotPercent is the share of a quota above which usage is read more often.
+	hotPercent = 80
 )
 
 // QuotaConfig holds the limits of tenants on keys and timers.
@@ -223,10 +228,6 @@ type QuotaConfig struct {
 
 	// Refresh is how often quotas and usage are read.
 	Refresh time.Duration `envconfig:"QUEEN_KV_QUOTA_REFRESH_MS" default:"30000" between:"0,86_400_000" floor:"1000"`
-	// ReleasePercent is the share of a quota below which a blocked tenant may write again.
-	ReleasePercent int `envconfig:"QUEEN_KV_QUOTA_RELEASE_PERCENT" default:"90" floor:"1" ceiling:"99"`
-	// HotPercent is the share of a quota above which usage is read more often.
-	HotPercent int `envconfig:"QUEEN_KV_QUOTA_HOT_PERCENT" default:"80" floor:"1" ceiling:"100"`
 
 	// Horizon is how far ahead timers may be scheduled.
 	Horizon time.Duration

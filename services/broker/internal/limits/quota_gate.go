@@ -120,7 +120,7 @@ func (k *Quotas) admit(id uuid.UUID, q request) (*Charge, *wire.Refusal) {
 		return nil, rejection
 	}
 	t := k.tenant(id)
-	charge, full, ok := t.occupy(q.more, k.cfg.ReleasePercent)
+	charge, full, ok := t.occupy(q.more)
 	if !ok {
 		q.rejected(overQuota)
 		return nil, &wire.Refusal{

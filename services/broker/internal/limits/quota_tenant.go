@@ -56,7 +56,7 @@ func (t *tenant) adopt(q store.KVQuota, cfg *QuotaConfig) {
 		if newer {
 			u.delta = 0
 		}
-		u.release(cfg.ReleasePercent)
+		u.release()
 	}
 	t.quota = q
 	t.reads = adjust(t.reads, q.MaxReadsPerSec, cfg.ReadRate, cfg.ReadBurst)
@@ -65,11 +65,11 @@ func (t *tenant) adopt(q store.KVQuota, cfg *QuotaConfig) {
 
 // room reports whether the usage may grow by more. A resource that has reached its limit stays
 // blocked until its usage falls below releasePercent of the limit.
-func (u *use) room(more int64, releasePercent int) bool {
+func (u *use) room(more int64) bool {
 	if u.limit == noLimit || more == 0 {
 		return true
 	}
-	u.release(releasePercent)
+	u.release()
 	used := u.measured + u.delta
 	if used >= u.limit {
 		u.blocked = true
@@ -78,8 +78,8 @@ func (u *use) room(more int64, releasePercent int) bool {
 }
 
 // release unblocks the resource if its usage is below percent of the limit.
-func (u *use) release(percent int) {
-	if u.blocked && (u.limit == noLimit || u.share() < float64(percent)/100) {
+func (u *use) release() {
+	if u.blocked && (u.limit == noLimit || u.share() < releasePercent/100.0) {
 		u.blocked = false
 	}
 }
@@ -96,11 +96,11 @@ func (u *use) share() float64 {
 }
 
 // isHot reports whether the tenant uses at least percent of any limit.
-func (t *tenant) isHot(percent int) bool {
+func (t *tenant) isHot() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for r := range t.use {
-		if t.use[r].limit != noLimit && t.use[r].share() >= float64(percent)/100 {
+		if t.use[r].limit != noLimit && t.use[r].share() >= hotPercent/100.0 {
 			return true
 		}
 	}
@@ -109,11 +109,11 @@ func (t *tenant) isHot(percent int) bool {
 
 // occupy charges the tenant for the data that a request may create, or returns the resource that is
 // full.
-func (t *tenant) occupy(more [resources]int64, releasePercent int) (c *Charge, full int, ok bool) {
+func (t *tenant) occupy(more [resources]int64) (c *Charge, full int, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for r := range more {
-		if !t.use[r].room(more[r], releasePercent) {
+		if !t.use[r].room(more[r]) {
 			return nil, r, false
 		}
 	}

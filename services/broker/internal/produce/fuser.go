@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"hash/maphash"
@@ -15,7 +16,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/time/rate"
 
-	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
@@ -90,15 +90,19 @@ type FuserDeps struct {
 	// Watch is called before each attempt to store messages, and its result afterwards. It may be nil.
 	Watch      func(ctx context.Context) func(err error)
 	Watermarks Watermarks // if nil, the database checks the whole window
-	Calls      *dbcall.Recorder
-	Meter      metric.Meter
-	Logger     *slog.Logger
+	// BundleMax limits the partitions of one transaction (default BundleMaxDefault).
+	BundleMax int
+	Calls     *dbcall.Recorder
+	Meter     metric.Meter
+	Logger    *slog.Logger
 }
+
+// BundleMaxDefault keeps a round short, because its pushes, acks and claims all wait for its commit.
+const BundleMaxDefault = 128
 
 // Fuser stores parts. It is safe for concurrent use.
 type Fuser struct {
 	FuserDeps
-	cfg     config.Fusion
 	seed    maphash.Seed
 	queue   queue
 	held    chan struct{} // one token per locked partition that is written alone
@@ -111,9 +115,9 @@ type Fuser struct {
 }
 
 // NewFuser builds a Fuser, and makes it the source of pushes for deps.Rounds.
-func NewFuser(cfg config.Fusion, deps FuserDeps) *Fuser {
+func NewFuser(deps FuserDeps) *Fuser {
 	f := &Fuser{
-		FuserDeps: deps, cfg: cfg, seed: maphash.MakeSeed(), queue: queue{partitions: make(map[Key]*partition)},
+		FuserDeps: deps, seed: maphash.MakeSeed(), queue: queue{partitions: make(map[Key]*partition)},
 		held: make(chan struct{}, maxAlone), apart: make(chan struct{}, maxAlone),
 		failures: rate.Sometimes{Interval: time.Second}, metrics: newFuserMetrics(deps.Meter),
 	}
@@ -292,7 +296,7 @@ func (f *Fuser) start() {
 
 // write is round.Runner.WritePushes.
 func (f *Fuser) write(r *round.Round) {
-	bundle, size := f.queue.take(f.cfg.BundleMax)
+	bundle, size := f.queue.take(cmp.Or(f.BundleMax, BundleMaxDefault))
 	if len(bundle) == 0 {
 		return
 	}

@@ -16,7 +16,6 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/services/broker/internal/brokertest"
-	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
@@ -145,7 +144,7 @@ type rig struct {
 
 func (r *rig) Pushed(uuid.UUID, string, string, int, ...string) {}
 
-func newRig(t testing.TB, gated bool, cfg config.Fusion, gate limits.AdmissionConfig) *rig {
+func newRig(t testing.TB, gated bool, bundleMax int, gate limits.AdmissionConfig) *rig {
 	t.Helper()
 	r := &rig{t: t, db: &database{t: t, partitions: make(map[string][]string), window: 3600}}
 	if gated {
@@ -156,9 +155,10 @@ func newRig(t testing.TB, gated bool, cfg config.Fusion, gate limits.AdmissionCo
 	r.db.reader, err = segment.NewReader(0)
 	require.NoError(t, err)
 	r.gate = brokertest.Admission(gate)
-	r.fuser = produce.NewFuser(brokertest.Defaults(cfg), produce.FuserDeps{
-		Rounds: brokertest.Rounds{Concurrency: 3}.New(r.gate, brokertest.RoundStore{Push: r.db.PushBundle}),
-		Store:  r.db, Finder: r.db, Settings: queues.NewSettings(queues.SettingsConfig{}, r.db), Packer: packer, Reader: r.db.reader, Admission: r.gate, Announcer: r,
+	r.fuser = produce.NewFuser(produce.FuserDeps{
+		BundleMax: bundleMax,
+		Rounds:    brokertest.Rounds(r.gate, brokertest.RoundStore{Push: r.db.PushBundle}),
+		Store:     r.db, Finder: r.db, Settings: queues.NewSettings(queues.SettingsConfig{}, r.db), Packer: packer, Reader: r.db.reader, Admission: r.gate, Announcer: r,
 		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	return r
@@ -172,7 +172,7 @@ func timed(t *testing.T, test func(t *testing.T, r *rig)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, false, config.Fusion{}, limits.AdmissionConfig{})
+		r := newRig(t, false, produce.BundleMaxDefault, limits.AdmissionConfig{})
 		r.db.takes = commit
 		test(t, r)
 		r.pending.Wait()
@@ -255,7 +255,7 @@ func TestAWideRequestDoesNotWaitOutAnOutageForEachBundle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const maxWait = 10 * time.Second
-		r := newRig(t, false, config.Fusion{BundleMax: 1}, limits.AdmissionConfig{MaxWait: maxWait})
+		r := newRig(t, false, 1, limits.AdmissionConfig{MaxWait: maxWait})
 		r.db.takes = 3 * time.Second
 		r.db.reject = func([]store.PushSegment, store.LockWait) error { return pgdb.ErrPool }
 		var parts []produce.Part

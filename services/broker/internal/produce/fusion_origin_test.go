@@ -7,14 +7,13 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 )
 
 func TestARevokedFenceFailsNoOtherRequestOfItsBundle(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, true, config.Fusion{}, limits.AdmissionConfig{})
+	r := newRig(t, true, produce.BundleMaxDefault, limits.AdmissionConfig{})
 	r.push(part("a", "first"))
 	first := r.next()
 	closed := make(chan struct{})

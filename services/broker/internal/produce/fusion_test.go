@@ -16,7 +16,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/internal/dedup"
@@ -25,7 +24,7 @@ import (
 
 func TestAnIdlePartitionIsWrittenAtOnceAndABusyOneAccumulates(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, true, config.Fusion{}, limits.AdmissionConfig{})
+	r := newRig(t, true, produce.BundleMaxDefault, limits.AdmissionConfig{})
 	r.push(part("a", "1"))
 	first := r.next() // it did not wait for other requests
 	require.Equal(t, []string{"a*1"}, first.partitions())
@@ -49,7 +48,7 @@ func TestAnIdlePartitionIsWrittenAtOnceAndABusyOneAccumulates(t *testing.T) {
 func TestReadyPartitionsShareABundle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, true, config.Fusion{BundleMax: 3}, limits.AdmissionConfig{})
+		r := newRig(t, true, 3, limits.AdmissionConfig{})
 		r.push(part("a", "1"))
 		first := r.next()
 		for i, partition := range []string{"b", "c", "d", "e"} {
@@ -69,7 +68,7 @@ func TestReadyPartitionsShareABundle(t *testing.T) {
 
 func TestOneRequestsPartitionsShareABundle(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, false, config.Fusion{}, limits.AdmissionConfig{})
+	r := newRig(t, false, produce.BundleMaxDefault, limits.AdmissionConfig{})
 	parts := make([]produce.Part, 100)
 	for i := range parts {
 		parts[i] = part(strconv.Itoa(i), "x")
@@ -82,7 +81,7 @@ func TestOneRequestsPartitionsShareABundle(t *testing.T) {
 
 func TestBundlesGrowWhileTheyWaitForASlot(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, true, config.Fusion{}, limits.AdmissionConfig{Slots: 1})
+	r := newRig(t, true, produce.BundleMaxDefault, limits.AdmissionConfig{Slots: 1})
 	release, err := r.gate.Acquire(t.Context(), limits.ClassPop)
 	require.NoError(t, err)
 	for i, partition := range []string{"a", "b", "c"} {
@@ -99,7 +98,7 @@ func TestBundlesGrowWhileTheyWaitForASlot(t *testing.T) {
 func TestPartsThatWaitTooLongAreWithdrawn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, true, config.Fusion{}, limits.AdmissionConfig{MaxWait: 3 * time.Second})
+		r := newRig(t, true, produce.BundleMaxDefault, limits.AdmissionConfig{MaxWait: 3 * time.Second})
 		first := r.push(part("a", "1"))
 		held := r.next()
 		parts := []produce.Part{part("a", "2")}
@@ -117,7 +116,7 @@ func TestPartsThatWaitTooLongAreWithdrawn(t *testing.T) {
 func TestAWideRequestIsNotWithdrawnWhileItProgresses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, true, config.Fusion{BundleMax: 1}, limits.AdmissionConfig{MaxWait: 3 * time.Second})
+		r := newRig(t, true, 1, limits.AdmissionConfig{MaxWait: 3 * time.Second})
 		var parts []produce.Part
 		for i := range 10 {
 			parts = append(parts, part(strconv.Itoa(i), "x"))
@@ -138,7 +137,7 @@ func TestAWideRequestIsNotWithdrawnWhileItProgresses(t *testing.T) {
 func TestRepeatedIDsAcrossRequestsTakeTheResultOfTheFirst(t *testing.T) {
 	t.Parallel()
 	for name, window := range map[string]int{"window": 3600, "none": 0} {
-		r := newRig(t, true, config.Fusion{}, limits.AdmissionConfig{})
+		r := newRig(t, true, produce.BundleMaxDefault, limits.AdmissionConfig{})
 		r.db.window = window
 		r.push(part("a", "0"))
 		held := r.next()
@@ -162,7 +161,7 @@ func TestRepeatedIDsAcrossRequestsTakeTheResultOfTheFirst(t *testing.T) {
 
 func TestALockedPartitionIsWrittenAlone(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, false, config.Fusion{}, limits.AdmissionConfig{})
+	r := newRig(t, false, produce.BundleMaxDefault, limits.AdmissionConfig{})
 	r.db.result = holdPartition
 	r.db.reject = func(segments []store.PushSegment, wait store.LockWait) error {
 		if wait != store.SkipLocked && wait < store.LockWait(time.Second) && segments[0].Partition == "held" {
@@ -181,7 +180,7 @@ func TestALockedPartitionIsWrittenAlone(t *testing.T) {
 
 func TestALockedPartitionDelaysNoOther(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, true, config.Fusion{}, limits.AdmissionConfig{})
+	r := newRig(t, true, produce.BundleMaxDefault, limits.AdmissionConfig{})
 	r.pushToHeldPartition()
 	alone := r.next() // stays in the database
 	require.Greater(t, alone.wait, store.LockWait(time.Second))
@@ -216,7 +215,7 @@ func TestHalvesOfARejectedBundleWaitForNoPartition(t *testing.T) {
 func TestLatePartsDoNotWaitForASlowBundle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, true, config.Fusion{}, limits.AdmissionConfig{})
+		r := newRig(t, true, produce.BundleMaxDefault, limits.AdmissionConfig{})
 		r.push(part("slow", "1"))
 		slow := r.next()
 		for _, partition := range []string{"a", "b"} {
@@ -234,7 +233,7 @@ func TestLatePartsDoNotWaitForASlowBundle(t *testing.T) {
 func TestLockedPartitionsKeepNoOtherFromBeingWrittenAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, true, config.Fusion{}, limits.AdmissionConfig{})
+		r := newRig(t, true, produce.BundleMaxDefault, limits.AdmissionConfig{})
 		produce.LimitAlone(r.fuser, 1)
 		r.pushToHeldPartition()
 		held := r.next()
@@ -263,7 +262,7 @@ func holdPartition(s store.PushSegment, wait store.LockWait) (store.PushVerdict,
 func TestABundleQueuesForASlotWhileNoMoreRequestsMay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, false, config.Fusion{}, limits.AdmissionConfig{Slots: 1, MaxWaiting: 1})
+		r := newRig(t, false, produce.BundleMaxDefault, limits.AdmissionConfig{Slots: 1, MaxWaiting: 1})
 		release, err := r.gate.Acquire(t.Context(), limits.ClassPop)
 		require.NoError(t, err)
 		leave, err := r.gate.Enter(t.Context(), limits.ClassPush)
@@ -308,7 +307,7 @@ func TestPiecesOfARejectedSegmentKeepTheirOrderInAColdPartition(t *testing.T) {
 func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { // partition b waits only while the first bundle is not slow
-		r := newRig(t, true, config.Fusion{}, limits.AdmissionConfig{})
+		r := newRig(t, true, produce.BundleMaxDefault, limits.AdmissionConfig{})
 		r.push(part("a", "0"))
 		held := r.next()
 		ids := make([]string, 100)
@@ -366,7 +365,7 @@ func TestARequestFullOfPoisonFailsNoOtherRequest(t *testing.T) {
 
 func TestARejectionOfEverythingIsNotRepeatedForEach(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, false, config.Fusion{}, limits.AdmissionConfig{})
+	r := newRig(t, false, produce.BundleMaxDefault, limits.AdmissionConfig{})
 	r.db.reject = func([]store.PushSegment, store.LockWait) error { return errRigRejected }
 	ids := make([]string, 1000)
 	for i := range ids {
@@ -382,7 +381,7 @@ func TestARejectionOfEverythingIsNotRepeatedForEach(t *testing.T) {
 
 func TestOnlyTheFirstSubmissionOfGeneratedIDsSkipsDedup(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, false, config.Fusion{}, limits.AdmissionConfig{})
+	r := newRig(t, false, produce.BundleMaxDefault, limits.AdmissionConfig{})
 	var verified []int64
 	r.db.reject = func(segments []store.PushSegment, _ store.LockWait) error {
 		verified = append(verified, segments[0].Verified)
@@ -402,7 +401,7 @@ func TestOnlyTheFirstSubmissionOfGeneratedIDsSkipsDedup(t *testing.T) {
 // reported as queued must be stored once, in its client's order.
 func TestNothingIsLostRepeatedOrReordered(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, false, config.Fusion{BundleMax: 4}, limits.AdmissionConfig{Slots: 4})
+	r := newRig(t, false, 4, limits.AdmissionConfig{Slots: 4})
 	r.db.result = func(_ store.PushSegment, wait store.LockWait) (store.PushVerdict, bool) {
 		return store.PushVerdict{Status: store.PushBusy}, wait == store.SkipLocked && rand.IntN(4) == 0
 	}
@@ -464,7 +463,7 @@ func (m *notedMarks) Wrote(partition produce.Key, _ uuid.UUID, base int64, _ tim
 func TestOnlyStoredSegmentsReachTheDedupCache(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, true, config.Fusion{}, limits.AdmissionConfig{})
+		r := newRig(t, true, produce.BundleMaxDefault, limits.AdmissionConfig{})
 		marks := new(notedMarks)
 		r.fuser.Watermarks, r.db.result = marks, holdPartition
 		r.push(part("a", "1", "2"), part("held", "1"))
@@ -482,7 +481,7 @@ func TestOnlyStoredSegmentsReachTheDedupCache(t *testing.T) {
 func TestAPartitionThatFindsNoSlotOutsideItsBundleIsOverload(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, true, config.Fusion{}, limits.AdmissionConfig{Slots: 1, MaxWait: time.Minute})
+		r := newRig(t, true, produce.BundleMaxDefault, limits.AdmissionConfig{Slots: 1, MaxWait: time.Minute})
 		r.db.result = holdPartition
 		parts := r.push(part("held", "1"))
 		r.next().commit()

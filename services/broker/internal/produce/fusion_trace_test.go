@@ -8,7 +8,6 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 
-	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/internal/store"
@@ -17,7 +16,7 @@ import (
 
 func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
 	t.Parallel()
-	r, rec := newRig(t, true, config.Fusion{}, limits.AdmissionConfig{}), telemetrytest.New(t)
+	r, rec := newRig(t, true, produce.BundleMaxDefault, limits.AdmissionConfig{}), telemetrytest.New(t)
 	pushAs := func(ctx context.Context, parts ...produce.Part) {
 		r.pending.Go(func() { r.fuser.Push(ctx, parts) })
 	}
@@ -43,7 +42,7 @@ func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
 
 func TestAFailedFlushMarksItsSpan(t *testing.T) {
 	t.Parallel()
-	r, rec := newRig(t, false, config.Fusion{}, limits.AdmissionConfig{}), telemetrytest.New(t)
+	r, rec := newRig(t, false, produce.BundleMaxDefault, limits.AdmissionConfig{}), telemetrytest.New(t)
 	r.db.reject = func([]store.PushSegment, store.LockWait) error { return errRigRejected }
 	ctx, _ := rec.Request("one")
 	r.fuser.Push(ctx, []produce.Part{part("a", "1")})

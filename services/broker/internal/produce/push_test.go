@@ -62,8 +62,8 @@ func setupWith(t testing.TB, cfg config.Engine, meter metric.Meter, backend prod
 	b.reader, err = segment.NewReader(0)
 	require.NoError(t, err)
 	b.gate = brokertest.Admission(limits.AdmissionConfig{Slots: 2, MaxWait: wait})
-	fuser := produce.NewFuser(brokertest.Defaults(config.Fusion{}), produce.FuserDeps{
-		Rounds: brokertest.Rounds{}.New(b.gate, brokertest.RoundStore{Push: backend.PushBundle}),
+	fuser := produce.NewFuser(produce.FuserDeps{
+		Rounds: brokertest.Rounds(b.gate, brokertest.RoundStore{Push: backend.PushBundle}),
 		Store:  backend, Finder: backend.(produce.LostFinder), Settings: queues.NewSettings(queues.SettingsConfig{}, backend.(queues.SettingsStore)), Packer: packer, Reader: b.reader, Admission: b.gate, Announcer: b,
 		Meter: meter, Logger: slog.New(slog.DiscardHandler),
 	})
@@ -222,7 +222,7 @@ func TestDuplicateOfUnreadableMessageHasZeroID(t *testing.T) {
 func TestBundlesStayWithinThePartitionLimit(t *testing.T) {
 	t.Parallel()
 	b := setup(t, config.Engine{})
-	items := make([]wire.PushItem, brokertest.Defaults(config.Fusion{}).BundleMax+1)
+	items := make([]wire.PushItem, produce.BundleMaxDefault+1)
 	for i := range items {
 		items[i] = item("q", fmt.Sprint(i), "", "1")
 	}

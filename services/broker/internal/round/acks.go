@@ -77,7 +77,7 @@ func (r *Runner) Ack(ctx context.Context, rows []store.AckRow) ([]AckResult, err
 
 	results := make([]AckResult, len(rows))
 	var a *ackRequest
-	if r.cfg.Acks.Fusion && len(rows) <= maxAcks {
+	if len(rows) <= maxAcks {
 		a = r.ackInRound(ctx, rows)
 	}
 	var left []int

@@ -10,7 +10,6 @@ import (
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/store"
@@ -48,7 +47,6 @@ type Runner struct {
 	WritePushes func(r *Round)
 	TakeClaims  func(pushed []store.PushSegment) []*Claim
 
-	cfg *config.Config
 	// concurrency limits the rounds that run at once, not counting slow ones. As many may run beside them.
 	concurrency int
 	metrics     *metrics
@@ -56,7 +54,7 @@ type Runner struct {
 	load        load
 
 	mu            sync.Mutex // protects the fields below; no other lock is taken under it
-	running       int        // rounds that count against Config.Concurrency
+	running       int        // rounds that count against concurrency
 	forming       bool       // one of them has not taken its work yet
 	due           bool       // there may be work
 	full          bool       // its pushes are enough for a round of their own
@@ -64,10 +62,10 @@ type Runner struct {
 	besideForming bool
 }
 
-// New builds a Runner.
-func New(cfg *config.Config, deps Deps) *Runner {
+// New builds a Runner for some concurrent rounds, or with 0 for as many as there are processors.
+func New(concurrency int, deps Deps) *Runner {
 	return &Runner{
-		Deps: deps, cfg: cfg, concurrency: cmp.Or(cfg.Fusion.MaxInflight, runtime.GOMAXPROCS(0)), metrics: newMetrics(deps.Meter),
+		Deps: deps, concurrency: cmp.Or(concurrency, runtime.GOMAXPROCS(0)), metrics: newMetrics(deps.Meter),
 		WritePushes: func(*Round) {}, TakeClaims: func([]store.PushSegment) []*Claim { return nil },
 	}
 }
@@ -171,8 +169,13 @@ func (r *Runner) acquire() (release func()) {
 const (
 	// loadLifetime is how long the size of the last rounds says something about the load.
 	loadLifetime = 100 * time.Millisecond
+	// busyPushes is the average size of a round from which the Runner is busy. Producers alternate between two rounds, so
+	// twice as many push at once. Below it, a delay saves little processor time.
+	busyPushes = 6
 	// gatherRounds limits the wait for more pushes, in durations of the last round.
 	gatherRounds = 4
+	// busyGather limits it too. It is the latency that a busy broker adds for fuller rounds.
+	busyGather = 10 * time.Millisecond
 	// quietGather limits it unless the Runner is busy. A producer nearby that sends one message after the other needs less.
 	quietGather = time.Millisecond
 )
@@ -225,13 +228,13 @@ func (r *Runner) Busy() bool {
 	l := &r.load
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return r.cfg.Admission.BusyRequests == 0 || 2*l.average >= float64(r.cfg.Admission.BusyRequests) && time.Since(l.ended) <= loadLifetime
+	return l.average >= busyPushes && time.Since(l.ended) <= loadLifetime
 }
 
 // gather waits for the producers that the last round has answered. They send their next pushes together, and would
 // otherwise alternate with the others in rounds of half the size. A single producer has nobody to wait for.
 func (r *Runner) gather() {
-	l, gathered, limit := &r.load, make(chan struct{}), r.cfg.Fusion.MaxGather
+	l, gathered, limit := &r.load, make(chan struct{}), busyGather
 	if !r.Busy() {
 		limit = min(limit, quietGather)
 	}

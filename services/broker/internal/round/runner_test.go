@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/services/broker/internal/brokertest"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
@@ -42,12 +43,11 @@ type call struct {
 	alone        bool
 }
 
-func newFake(t *testing.T, cfg brokertest.Rounds) *fake {
+func newFake(t *testing.T) *fake {
 	t.Helper()
 	gate := brokertest.Admission(limits.AdmissionConfig{Slots: 6})
 	f := &fake{t: t, gate: gate}
-	cfg.Concurrency = 1
-	f.Runner = cfg.New(gate, f)
+	f.Runner = round.New(1, round.Deps{Store: f, Admission: gate, Meter: noop.Meter{}})
 	f.Drained = func(_ uuid.UUID, group string) bool { return group == "drained" }
 	return f
 }
@@ -162,19 +162,14 @@ func (f *fake) produce(producers, pushes int, pause time.Duration) (longest time
 func TestARoundWaitsBrieflyForAFewProducers(t *testing.T) {
 	t.Parallel()
 	const pushes, near, far = 20, 300 * time.Microsecond, time.Second
-	cfg := brokertest.Rounds{BusyPushes: 12, MaxGather: 10 * time.Millisecond}
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, cfg)
+		f := newFake(t)
 		f.produce(4, pushes, near)
 		require.Len(t, f.calls, pushes+1, "they share every round but the first")
 
-		f = newFake(t, brokertest.Rounds{BusyPushes: cfg.BusyPushes})
-		f.produce(4, pushes, near)
-		require.Len(t, f.calls, 2*pushes, "without the wait they alternate")
+		require.Less(t, newFake(t).produce(2, 1, far), 2*commitTime+time.Millisecond, "the first one does not return")
 
-		require.Less(t, newFake(t, cfg).produce(2, 1, far), 2*commitTime+time.Millisecond, "the first one does not return")
-
-		f = newFake(t, cfg)
+		f = newFake(t)
 		require.Equal(t, commitTime, f.produce(1, pushes, 0))
 		require.Equal(t, commitTime, (<-f.ack("g")).took, "nothing waits for a single producer")
 	})
@@ -183,7 +178,7 @@ func TestARoundWaitsBrieflyForAFewProducers(t *testing.T) {
 func TestWhatArrivesDuringARoundFormsTheNext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, brokertest.Rounds{})
+		f := newFake(t)
 		first, second, third := f.ack("g"), f.ack("g"), f.ack("h", "i")
 		require.Equal(t, commitTime, (<-first).took)
 		require.Equal(t, 2*commitTime, (<-second).took)
@@ -195,7 +190,7 @@ func TestWhatArrivesDuringARoundFormsTheNext(t *testing.T) {
 func TestTheAckOfADrainedGroupWaitsBrieflyForAPush(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, brokertest.Rounds{})
+		f := newFake(t)
 		require.Equal(t, 10*time.Millisecond+commitTime, (<-f.ack("drained")).took)
 
 		ack := f.ack("drained")
@@ -210,7 +205,7 @@ func TestTheAckOfADrainedGroupWaitsBrieflyForAPush(t *testing.T) {
 func TestASlowRoundDoesNotHoldUpTheNext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, brokertest.Rounds{})
+		f := newFake(t)
 		slow := f.ack("slow")
 		require.Equal(t, 50*time.Millisecond+commitTime, (<-f.ack("g")).took)
 		require.Equal(t, []round.AckState{round.Committed}, (<-slow).states)
@@ -221,7 +216,7 @@ func TestAFullRoundDoesNotWaitForTheRunningOne(t *testing.T) {
 	t.Parallel()
 	for rows, took := range map[int]time.Duration{round.Full - 1: 2 * commitTime, round.Full: commitTime} {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake(t, brokertest.Rounds{})
+			f := newFake(t)
 			f.ack("g")
 			require.Equal(t, took, (<-f.ack(slices.Repeat([]string{"g"}, rows)...)).took)
 		})
@@ -231,7 +226,7 @@ func TestAFullRoundDoesNotWaitForTheRunningOne(t *testing.T) {
 func TestTheAcksThatARoundSkipsAreRepeatedAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, brokertest.Rounds{})
+		f := newFake(t)
 		require.Equal(t, []round.AckState{round.Rejected, round.Committed, round.Committed}, (<-f.ack("expired", "g", "locked")).states)
 		require.Equal(t, []call{{acks: 3}, {acks: 2, alone: true}}, f.calls)
 	})
@@ -240,7 +235,7 @@ func TestTheAcksThatARoundSkipsAreRepeatedAlone(t *testing.T) {
 func TestAnErrorFailsOnlyThePartThatCausedIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, brokertest.Rounds{})
+		f := newFake(t)
 		f.Drained = func(uuid.UUID, string) bool { return true }
 		bad, good := f.ack("bad"), f.ack("g")
 		err := f.push()
@@ -254,7 +249,7 @@ func TestAnErrorFailsOnlyThePartThatCausedIt(t *testing.T) {
 func TestAfterALostResponseNoPartIsRepeated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, brokertest.Rounds{})
+		f := newFake(t)
 		f.Drained = func(uuid.UUID, string) bool { return true }
 		f.ack("lost")
 		other := f.ack("g")
@@ -267,16 +262,14 @@ func TestAfterALostResponseNoPartIsRepeated(t *testing.T) {
 func TestLargeRequestsAckAlone(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
-		cfg  brokertest.Rounds
 		rows int
 		want []call
 	}{
-		{brokertest.Rounds{}, 128, []call{{acks: 128}}},
-		{brokertest.Rounds{}, 129, []call{{acks: 128, alone: true}, {acks: 1, alone: true}}},
-		{brokertest.Rounds{AcksAlone: true}, 1, []call{{acks: 1, alone: true}}},
+		{128, []call{{acks: 128}}},
+		{129, []call{{acks: 128, alone: true}, {acks: 1, alone: true}}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake(t, tt.cfg)
+			f := newFake(t)
 			require.Equal(t, make([]round.AckState, tt.rows), (<-f.ack(slices.Repeat([]string{"g"}, tt.rows)...)).states)
 			require.Equal(t, tt.want, f.calls)
 		})
@@ -286,7 +279,7 @@ func TestLargeRequestsAckAlone(t *testing.T) {
 func TestAnAckThatGetsNoRoundInTimeChangesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, brokertest.Rounds{})
+		f := newFake(t)
 		var releases []func()
 		for _, class := range slices.Repeat([]limits.Class{limits.ClassPush, limits.ClassPop}, 3) {
 			release, err := f.gate.Acquire(t.Context(), class)

@@ -192,12 +192,20 @@ func setup(t *testing.T) *bundle {
 	return build(t)
 }
 
-// setupByHash is setup with a registry that stores no batches, so that every ack goes by hash.
+// setupByHash is setup with a registry that knows the tests' leases but none of their batches, so that every ack goes by hash.
 func setupByHash(t *testing.T) *bundle {
 	t.Helper()
 	b := setup(t)
-	b.svc.Registry = settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20, LeasesOnly: true})
+	b.svc.Registry = settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20})
+	for _, lease := range []string{"w", "w1", "w2", "whole"} {
+		b.svc.Registry.Keep(lease, []settle.LeasedPartition{{}}, time.Minute)
+	}
 	return b
+}
+
+// sameCursor returns an item of another lease, which keeps the acks of a partition out of shared transactions.
+func sameCursor(partition uuid.UUID) wire.AckItem {
+	return item("z", partition, wire.AckCompleted, "w1")
 }
 
 func build(t testing.TB) *bundle {
@@ -222,11 +230,11 @@ func buildWith(t testing.TB, cfg settle.Config) *bundle {
 		{TransactionID: "head", Payload: []byte("1")}, {TransactionID: "poison", Payload: []byte("2")},
 	})
 	require.NoError(t, err)
-	b.gate = brokertest.Admission(limits.AdmissionConfig{Slots: 2, MaxWait: time.Millisecond})
+	b.gate = brokertest.Admission(limits.AdmissionConfig{Slots: 2, MaxWait: 3 * time.Second})
 	b.registry = settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20})
 	logger := slog.New(slog.DiscardHandler)
 	b.svc = settle.New(cfg, settle.Deps{
-		Store: b.store, Batches: brokertest.Rounds{AcksAlone: true}.New(b.gate, brokertest.RoundStore{Ack: b.store.AckWhole}), Registry: b.registry,
+		Store: b.store, Batches: brokertest.Rounds(b.gate, brokertest.RoundStore{DeclinesAcks: true, Ack: b.store.AckWhole}), Registry: b.registry,
 		DeadLetters: settle.NewFiler(b.store, reader, logger), Admission: b.gate, Announcer: b,
 		Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: logger,
 	})
@@ -260,7 +268,7 @@ func TestItemsAreGroupedByPartitionLeaseAndGroup(t *testing.T) {
 		{pid1, "g", "w2", [][16]byte{segment.Hash("c")}, []store.AckStatus{"failed"}},
 		{pid1, "h", "w1", [][16]byte{segment.Hash("e")}, []store.AckStatus{"completed"}},
 	}
-	require.Empty(t, cmp.Diff(want, b.store.calls))
+	require.Empty(t, cmp.Diff([]call{want[1], want[3], want[0], want[2]}, b.store.calls), "groups that share a cursor go last, in their order")
 }
 
 func TestResults(t *testing.T) {
@@ -336,7 +344,7 @@ func TestRequestIsUnavailableIfNoItemSucceedsDuringAnOutage(t *testing.T) {
 				require.False(t, rs[0].Success)
 				require.Equal(t, text, rs[0].Detail)
 			}
-			rs := b.ack(t, item("b", pid2, wire.AckCompleted, "w"), item("a", pid1, wire.AckCompleted, "w"))
+			rs := b.ack(t, item("b", pid2, wire.AckCompleted, "w"), item("a", pid1, wire.AckCompleted, "w"), sameCursor(pid1))
 			require.True(t, rs[0].Success, "one successful item prevents the error")
 			require.Equal(t, text, rs[1].Detail)
 		})
@@ -382,11 +390,12 @@ func TestFailingGroupDoesNotAffectOthers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := setupByHash(t)
 				b.store.errs[pid1] = c.errs
-				rs := b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("b", pid2, wire.AckCompleted, "w"))
+				rs := b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("b", pid2, wire.AckCompleted, "w"), sameCursor(pid1))
 				require.Equal(t, c.text, rs[0].Error)
 				require.Equal(t, c.text == "", rs[0].Success)
 				require.True(t, rs[1].Success)
-				if calls := len(b.store.calls) - 1; c.calls > 0 {
+				own := slices.DeleteFunc(b.store.calls, func(c call) bool { return c.Partition != pid1 || c.Worker != "w" })
+				if calls := len(own); c.calls > 0 {
 					require.Equal(t, c.calls, calls)
 				} else {
 					require.Greater(t, calls, 10)

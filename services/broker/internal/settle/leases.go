@@ -30,8 +30,6 @@ const (
 type RegistryConfig struct {
 	// Bytes bounds the memory of the registry.
 	Bytes int64
-	// LeasesOnly disables the storing of batches, so that no ack matches.
-	LeasesOnly bool
 	// Now is the clock (default time.Now).
 	Now func() time.Time
 }
@@ -68,7 +66,6 @@ type Taken struct {
 // Registry stores nothing.
 type Registry struct {
 	now     func() time.Time
-	sets    bool // whether batches are stored
 	mix     *mixer
 	seed    maphash.Seed
 	batches [shardCount]*shard[key, leasedBatch]
@@ -88,7 +85,7 @@ func (r *Registry) Bytes() (n int64) {
 
 // NewRegistry builds a Registry.
 func NewRegistry(cfg RegistryConfig) *Registry {
-	r := &Registry{now: cfg.Now, sets: !cfg.LeasesOnly, mix: newMixer(), seed: maphash.MakeSeed()}
+	r := &Registry{now: cfg.Now, mix: newMixer(), seed: maphash.MakeSeed()}
 	if r.now == nil {
 		r.now = time.Now
 	}
@@ -115,7 +112,7 @@ func (r *Registry) leasesOf(worker string) *shard[string, covered] {
 // arguments, only worker is retained. A batch with a repeated hash removes its predecessor but is
 // not stored.
 func (r *Registry) Delivered(partition uuid.UUID, group, worker string, end int64, hashes []byte, lease time.Duration) {
-	if r == nil || !r.sets || len(hashes) < hashSize || worker == "" {
+	if r == nil || len(hashes) < hashSize || worker == "" {
 		return
 	}
 	now, k := r.now(), key{partition, unique.Make(group)}
@@ -141,7 +138,7 @@ func (r *Registry) Match(partition uuid.UUID, group, worker string, hashes [][ha
 // Take is like Match, but the caller can undo it with PutBack. Unless offsets is nil, it must hold
 // the offset of every message.
 func (r *Registry) Take(partition uuid.UUID, group, worker string, hashes [][hashSize]byte, offsets []int64) (t Taken, ok bool) {
-	if r == nil || !r.sets || worker == "" {
+	if r == nil || worker == "" {
 		return Taken{}, false
 	}
 	k := key{partition, unique.Make(group)}
@@ -177,10 +174,9 @@ func (r *Registry) Forget(partition uuid.UUID, group, worker string) {
 	r.batchesOf(k).take(k, func(held leasedBatch) bool { return worker == "" || held.worker == worker })
 }
 
-// Foreign reports whether a lease is unknown, which usually means that another broker issued it. It
-// returns false if the registry does not store batches.
+// Foreign reports whether a lease is unknown, which usually means that another broker issued it.
 func (r *Registry) Foreign(worker string) bool {
-	if r == nil || !r.sets {
+	if r == nil {
 		return false
 	}
 	_, known := r.leasesOf(worker).get(worker, r.now())

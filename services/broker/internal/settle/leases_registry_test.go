@@ -293,16 +293,6 @@ func TestForgetRemovesOnlyTheBatchOfItsLease(t *testing.T) {
 	}
 }
 
-func TestLeasesAreRememberedWithoutBatches(t *testing.T) {
-	t.Parallel()
-	r := settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20, LeasesOnly: true})
-	deliverOne(r, pid, worker)
-	_, ok := r.Match(pid, group, worker, ids(1))
-	require.False(t, ok)
-	_, ok = r.Partitions(worker)
-	require.True(t, ok)
-}
-
 func TestNilRegistryStoresNothing(t *testing.T) {
 	t.Parallel()
 	var r *settle.Registry

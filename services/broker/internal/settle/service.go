@@ -66,9 +66,6 @@ type Config struct {
 	Tenancy bool
 	// Owners is the number of partitions whose tenant is cached (default 131,072).
 	Owners int
-	// SharedTransactions is how many transactions of acks by hash, each for many partitions, run at
-	// once. With 0, every partition gets a transaction of its own.
-	SharedTransactions int
 }
 
 // Deps are the dependencies of a Service.
@@ -96,7 +93,7 @@ type Service struct {
 	deadline time.Duration
 	metrics  *metrics
 	finder   *dbcall.Batcher[string, []store.CursorKey]
-	sharer   *dbcall.Batcher[*attempt, struct{}] // nil if acks by hash share no transactions
+	sharer   *dbcall.Batcher[*attempt, struct{}]
 	// partial holds the leases for which an ack was not a full batch. Their later acks cannot be
 	// full batches either, so they skip that path.
 	partial *lru.Cache[string, struct{}]
@@ -118,9 +115,7 @@ func New(cfg Config, deps Deps) *Service {
 	s.owners, _ = lru.New[uuid.UUID, uuid.UUID](cmp.Or(cfg.Owners, OwnersDefault))
 	s.checksOwners.Store(cfg.Tenancy)
 	s.finder = dbcall.NewBatcher(dbcall.Policy[string, []store.CursorKey]{Flush: s.findLeases})
-	if cfg.SharedTransactions > 0 {
-		s.sharer = s.newSharer(cfg.SharedTransactions)
-	}
+	s.sharer = s.newSharer()
 	return s
 }
 

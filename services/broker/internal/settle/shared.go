@@ -24,9 +24,10 @@ const (
 
 type waiter = dbcall.Waiter[*attempt, struct{}]
 
-func (s *Service) newSharer(concurrency int) *dbcall.Batcher[*attempt, struct{}] {
+// newSharer runs one transaction at a time, because more only split up acks that could share a commit.
+func (s *Service) newSharer() *dbcall.Batcher[*attempt, struct{}] {
 	return dbcall.NewBatcher(dbcall.Policy[*attempt, struct{}]{
-		Concurrency: concurrency, StuckAfter: dbcall.CursorWait, Accept: fits, Flush: s.flush,
+		Concurrency: 1, StuckAfter: dbcall.CursorWait, Accept: fits, Flush: s.flush,
 		Acquire: func() (func(), error) { return s.Admission.AcquireShared(context.Background(), limits.ClassAck) },
 	})
 }
@@ -63,7 +64,7 @@ func (s *Service) flush(waiters []*waiter) {
 // same cursor go alone, to keep their order. So does a single group whose cursor was locked, to wait
 // for it, and a single completed one, so that healthy consumers do not queue behind failing ones.
 func (s *Service) sharable(groups []*group) (together, alone []*group) {
-	if s.sharer == nil || len(groups) == 1 && (groups[0].locked() || groups[0].completed()) {
+	if len(groups) == 1 && (groups[0].locked() || groups[0].completed()) {
 		return nil, groups
 	}
 	repeated := cursorsOf(groups)

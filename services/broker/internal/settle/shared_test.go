@@ -33,7 +33,7 @@ func (*fakeStore) AckLate(context.Context, store.CursorKey, string, [][16]byte, 
 func withSharing(t *testing.T, partitions, each int, test func(t *testing.T, b *bundle, items []wire.AckItem)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		b := buildWith(t, settle.Config{SharedTransactions: 1})
+		b := build(t)
 		var items []wire.AckItem
 		for range partitions {
 			id := uuid.New()

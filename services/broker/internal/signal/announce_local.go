@@ -10,8 +10,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/queues"
 )
 
-// Local applies local and remote announcements to this process. Every field except Waker may be
-// nil, but must not hold a typed nil pointer.
+// Local applies local and remote announcements to this process. Only HotList and Waker are required.
 type Local struct {
 	HotList    HotList
 	Waker      Waker
@@ -71,7 +70,7 @@ type Switches interface{ Kick() }
 // Pushed handles messages that this process or a peer has stored. claimedBy lists the groups that claimed from the
 // partition in the same transaction. If queue is empty, only discovery pops are woken.
 func (l *Local) Pushed(tenant uuid.UUID, queue, partition string, count int, claimedBy ...string) {
-	if l.HotList != nil && queue != "" {
+	if queue != "" {
 		l.HotList.Mark(tenant, queue, partition, count, claimedBy...)
 		return
 	}
@@ -81,9 +80,7 @@ func (l *Local) Pushed(tenant uuid.UUID, queue, partition string, count int, cla
 // Stopped handles a lease that has ended at an offset before its last. Peers are not told, because acks are forwarded
 // to the broker that made the claim.
 func (l *Local) Stopped(partition uuid.UUID, group string, offset int64) {
-	if l.HotList != nil {
-		l.HotList.Refund(partition, group, offset)
-	}
+	l.HotList.Refund(partition, group, offset)
 }
 
 // Released wakes the pops that a lease was blocking. The hot list cannot do this alone, because
@@ -91,15 +88,9 @@ func (l *Local) Stopped(partition uuid.UUID, group string, offset int64) {
 func (l *Local) Released(r Release) {
 	l.progress(r.Tenant, r.PartitionID, r.Group)
 	r.Queue, r.Partition = l.names(r.Tenant, r.PartitionID, r.Queue, r.Partition)
-	if l.HotList != nil {
-		l.promote(r)
-	}
-	switch {
-	case r.Queue == "" && r.Partition == "":
-	case l.HotList != nil:
+	l.promote(r)
+	if r.Queue != "" || r.Partition != "" {
 		l.Waker.FreePinned(r.Tenant, r.Queue, r.Partition, r.Group)
-	default:
-		l.Waker.Wake(r.Tenant, r.Queue, r.Partition)
 	}
 }
 
@@ -131,17 +122,13 @@ func (l *Local) names(tenant, id uuid.UUID, queue, partition string) (string, st
 // CursorMoved marks a partition for a group whose cursor moved back, and wakes its pops.
 func (l *Local) CursorMoved(tenant uuid.UUID, queue, partition, group string) {
 	l.progress(tenant, uuid.Nil, group)
-	if l.HotList != nil {
-		l.HotList.MarkGroup(tenant, queue, partition, group)
-	}
+	l.HotList.MarkGroup(tenant, queue, partition, group)
 	l.Waker.Unblock(tenant, queue, partition, group)
 }
 
 // GroupDeleted drops the ring of a group, so that its next pop registers it again.
 func (l *Local) GroupDeleted(tenant uuid.UUID, queue, group string) {
-	if l.HotList != nil {
-		l.HotList.DropGroup(tenant, queue, group)
-	}
+	l.HotList.DropGroup(tenant, queue, group)
 	l.Waker.Wake(tenant, queue, "")
 }
 
@@ -151,11 +138,9 @@ func (l *Local) QueueChanged(tenant uuid.UUID, queue string, deleted bool) {
 	for _, c := range l.Caches {
 		c.QueueChanged(tenant, queue, deleted)
 	}
-	switch {
-	case l.HotList == nil:
-	case deleted:
+	if deleted {
 		l.HotList.DropQueue(tenant, queue)
-	default:
+	} else {
 		l.HotList.Changed(tenant, queue)
 	}
 	l.Waker.Wake(tenant, queue, "")

@@ -94,14 +94,12 @@ func (a *Announcer) CursorMoved(tenant uuid.UUID, queue, partition, group string
 
 // CursorsMoved announces that all cursors of a group in a queue have moved, and waits for the local
 // hot list to be repaired. After an error, pops may see the move late.
-func (a *Announcer) CursorsMoved(ctx context.Context, tenant uuid.UUID, queue, group string) (err error) {
+func (a *Announcer) CursorsMoved(ctx context.Context, tenant uuid.UUID, queue, group string) error {
 	if a.Peers != nil {
 		a.Peers.CursorMoved(tenant, queue, "", group)
 	}
 	a.progress(tenant, uuid.Nil, group)
-	if a.HotList != nil {
-		err = a.HotList.Repair(ctx, tenant, queue, group)
-	}
+	err := a.HotList.Repair(ctx, tenant, queue, group)
 	a.Waker.Unblock(tenant, queue, "", group)
 	return err
 }
@@ -176,9 +174,7 @@ func (l *Local) Held(h Hold) {
 	if queue == "" || partition == "" {
 		return
 	}
-	if l.HotList != nil {
-		l.HotList.Hold(h.Tenant, queue, partition, h.Group, h.Wait)
-	}
+	l.HotList.Hold(h.Tenant, queue, partition, h.Group, h.Wait)
 	if h.Wait >= 0 && h.Wait <= timedWaitMax {
 		// The names may point into the buffer of a request.
 		queue, partition, group := strings.Clone(queue), strings.Clone(partition), strings.Clone(h.Group)

@@ -176,28 +176,9 @@ func TestAnnouncementsReachAllReceivers(t *testing.T) {
 	})
 }
 
-func TestAnnouncerWorksWithOnlyAWaker(t *testing.T) {
-	t.Parallel()
-	alone := func(c *calls) *signal.Announcer { return &signal.Announcer{Local: signal.Local{Waker: waker{c}}} }
-	check(t, alone, []announcement{
-		{"pushed", func(a *signal.Announcer) { a.Pushed(tenant, "q", "p", 3) }, []string{"wake q/p"}},
-		{"wake", func(a *signal.Announcer) { a.Wake(tenant, "q", "p") }, []string{"wake q/p"}},
-		{"released", func(a *signal.Announcer) { a.Released(tenant, partition, "g", "lease", "q", "p", false) }, []string{"wake q/p"}},
-		{"released, unknown", func(a *signal.Announcer) { a.Released(tenant, partition, "g", "lease", "", "", true) }, nil},
-		{"cursor moved", func(a *signal.Announcer) { a.CursorMoved(tenant, "q", "", "g") }, []string{"unblock q/"}},
-		{"cursors moved", func(a *signal.Announcer) { _ = a.CursorsMoved(context.Background(), tenant, "q", "g") }, []string{"unblock q/"}},
-		{"group deleted", func(a *signal.Announcer) { a.GroupDeleted(tenant, "q", "g") }, []string{"wake q/"}},
-		{"queue changed", func(a *signal.Announcer) { a.QueueChanged(tenant, "q", true) }, []string{"wake q/"}},
-		{"timer due", func(a *signal.Announcer) { a.TimerDue(due, 0) }, nil},
-		{"flags changed", func(a *signal.Announcer) { a.FlagsChanged() }, nil},
-	})
-}
-
 func TestCursorsMovedReturnsTheRepairError(t *testing.T) {
 	t.Parallel()
 	require.ErrorIs(t, full(&calls{}).CursorsMoved(t.Context(), tenant, "q", "g"), errRepair)
-	alone := &signal.Announcer{Local: signal.Local{Waker: waker{&calls{}}}}
-	require.NoError(t, alone.CursorsMoved(t.Context(), tenant, "q", "g"))
 }
 
 func TestReleasedPartitionsGetTheirNames(t *testing.T) {
@@ -236,18 +217,3 @@ func TestPeerHintsAreNotForwarded(t *testing.T) {
 		require.NotContains(t, call, "peers")
 	}
 }
-
-func BenchmarkPushed(b *testing.B) {
-	b.ReportAllocs()
-	a := &signal.Announcer{Local: signal.Local{Waker: noopWaker{}}}
-	for b.Loop() {
-		a.Pushed(tenant, "q", "p", 1)
-	}
-}
-
-type noopWaker struct{}
-
-func (noopWaker) Wake(uuid.UUID, string, string) {}
-
-func (noopWaker) Unblock(uuid.UUID, string, string, string)    {}
-func (noopWaker) FreePinned(uuid.UUID, string, string, string) {}

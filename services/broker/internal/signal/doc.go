@@ -57,7 +57,6 @@
 //	changes      which queues were written, changed, or have a retry delay that ends; see Changes
 //	partitions   pops of one partition (package deliver)
 //	labels       pops by namespace and task
-//	queues       pops of a whole queue, if there is no hot list
 //	leases       whether queen.ack has ended a lease, when a pop asks (package hotlist)
 //	fetches      positions of waiting fetches (package deliver)
 //	waits        whether groups have passed some messages (package waits)

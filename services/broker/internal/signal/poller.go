@@ -112,7 +112,7 @@ type ChangeStore interface {
 // ChangesDeps holds the dependencies of Changes.
 type ChangesDeps struct {
 	Store   ChangeStore
-	HotList *hotlist.List // may be nil
+	HotList *hotlist.List
 	// Wake wakes the requests that wait for a partition.
 	Wake func(tenant uuid.UUID, queue, partition string)
 	// Hinted reports whether a sweeper sends hints to this broker.

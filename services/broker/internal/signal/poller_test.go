@@ -12,6 +12,9 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
+
+	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/hotlist"
 )
 
 var quiet = slog.New(slog.DiscardHandler)
@@ -77,7 +80,7 @@ func TestTheQuickPollStandsInForASweepersHints(t *testing.T) {
 		c := NewChanges(ChangesDeps{
 			Store: db, Wake: func(_ uuid.UUID, queue, partition string) { woken = append(woken, queue+"/"+partition) },
 			Hinted: func() bool { return hinted }, Waiting: func() int { return waiting }, Topics: func() int { return waiting },
-			Meter: noop.Meter{},
+			HotList: hotlist.New(config.Hotlist{}, hotlist.Deps{Meter: noop.Meter{}}), Meter: noop.Meter{},
 		})
 		const once = quickEvery + time.Millisecond
 		runFor(t, time.Minute, c.Polls()...)

@@ -47,11 +47,11 @@ func TestDefaults(t *testing.T) {
 		},
 		Sweeper: config.Sweeper{Enabled: true, ZstdLevel: 3, Timers: timers.Config{
 			MinSleep: 5 * time.Millisecond, MaxSleep: time.Second, IdleMaxSleep: 30 * time.Second, IdleAfterPasses: 5,
-			EmptyClaimMin: 25 * time.Millisecond, EmptyClaimMax: 200 * time.Millisecond, Lease: 30 * time.Second,
-			ClaimBatch: 200, PassMaxRows: 5000, DueCap: 2000, MaxFireBytes: 8 << 20, Parallelism: 1, MaxAttempts: 5,
-			BackoffMin: time.Second, BackoffMax: time.Minute, TransientBackoff: time.Second, IsolateOnPermanent: true,
-			FireRatePerTenant: 50, Config: kv.Config{ExpireEvery: time.Second, ExpireBatch: 1000, UsageEvery: 5 * time.Minute},
-		}, Staging: staging.Config{Poll: 20 * time.Millisecond, DedupCacheMB: 64}},
+			Lease:      30 * time.Second,
+			ClaimBatch: 200, PassMaxRows: 5000, MaxFireBytes: 8 << 20, Parallelism: 1, MaxAttempts: 5,
+			BackoffMin: time.Second, BackoffMax: time.Minute, TransientBackoff: time.Second,
+			Config: kv.Config{ExpireEvery: time.Second, ExpireBatch: 1000, UsageEvery: 5 * time.Minute},
+		}, Staging: staging.Config{DedupCacheMB: 64}},
 		Mesh: hints.Config{
 			Enabled: true, Port: 6633, BindAddr: "0.0.0.0", Heartbeat: time.Second, DeadThreshold: 5 * time.Second,
 		},
@@ -86,19 +86,15 @@ func settings() []setting {
 		{"QUEEN_SWEEPER_MAX_SLEEP_MS", 1, day, millis(func(c timers.Config) time.Duration { return c.MaxSleep })},
 		{"QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS", 1, day, millis(func(c timers.Config) time.Duration { return c.IdleMaxSleep })},
 		{"QUEEN_SWEEPER_IDLE_AFTER_CYCLES", 1, rows, func(c timers.Config) int { return c.IdleAfterPasses }},
-		{"QUEEN_SWEEPER_EMPTY_CLAIM_MIN_MS", 1, day, millis(func(c timers.Config) time.Duration { return c.EmptyClaimMin })},
-		{"QUEEN_SWEEPER_EMPTY_CLAIM_MAX_MS", 1, day, millis(func(c timers.Config) time.Duration { return c.EmptyClaimMax })},
 		{"QUEEN_SWEEPER_LEASE_MS", 100, day, millis(func(c timers.Config) time.Duration { return c.Lease })},
 		{"QUEEN_SWEEPER_CLAIM_BATCH", 1, rows, func(c timers.Config) int { return c.ClaimBatch }},
 		{"QUEEN_SWEEPER_CYCLE_MAX_ROWS", 1, rows, func(c timers.Config) int { return c.PassMaxRows }},
-		{"QUEEN_SWEEPER_DUE_CAP", 1, rows, func(c timers.Config) int { return c.DueCap }},
 		{"QUEEN_SWEEPER_MAX_FIRE_BYTES", 1, 256 << 20, func(c timers.Config) int { return int(c.MaxFireBytes) }},
 		{"QUEEN_SWEEPER_PARALLELISM", 1, 16, func(c timers.Config) int { return c.Parallelism }},
 		{"QUEEN_SWEEPER_MAX_ATTEMPTS", 1, 1000, func(c timers.Config) int { return c.MaxAttempts }},
 		{"QUEEN_SWEEPER_BACKOFF_MIN_MS", 1, day, millis(func(c timers.Config) time.Duration { return c.BackoffMin })},
 		{"QUEEN_SWEEPER_BACKOFF_MAX_MS", 1, day, millis(func(c timers.Config) time.Duration { return c.BackoffMax })},
 		{"QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS", 1, day, millis(func(c timers.Config) time.Duration { return c.TransientBackoff })},
-		{"QUEEN_SWEEPER_FIRE_RATE_PER_TENANT", 1, rows, func(c timers.Config) int { return c.FireRatePerTenant }},
 		{"QUEEN_KV_EXPIRE_EVERY_MS", 1, day, millis(func(c timers.Config) time.Duration { return c.ExpireEvery })},
 		{"QUEEN_KV_EXPIRE_BATCH", 1, rows, func(c timers.Config) int { return c.ExpireBatch }},
 		{"QUEEN_KV_USAGE_EVERY_MS", 1000, day, millis(func(c timers.Config) time.Duration { return c.UsageEvery })},
@@ -148,13 +144,12 @@ func TestSettingsAboveTheirBoundAreRejected(t *testing.T) {
 }
 
 func TestOtherSettingsAreRead(t *testing.T) {
-	cleanEnv(t, "QUEEN_SWEEPER", "off", "QUEEN_SWEEPER_ISOLATE_ON_PERMANENT", "no", "QUEEN_V2_ZSTD_LEVEL", "22", "DB_POOL_SIZE", "2",
+	cleanEnv(t, "QUEEN_SWEEPER", "off", "QUEEN_V2_ZSTD_LEVEL", "22", "DB_POOL_SIZE", "2",
 		"QUEEN_OPS_ADDR", "", "QUEEN_SERVER_ID", "s-2", "HOSTNAME", "pod-1", "QUEEN_BOOT_DB_WAIT_MS", "1", "QUEEN_SHUTDOWN_TIMEOUT_MS", "2",
 		"QUEEN_MESH_PEERS", "brokers", "QUEEN_SYNC_SECRET", "s", "QUEEN_MESH_PORT", "7000", "QUEEN_BIND_ADDR", "127.0.0.1", "METRICS_FLUSH_MS", "999")
 	got, err := config.Load()
 	require.NoError(t, err)
 	require.False(t, got.Sweeper.Enabled)
-	require.False(t, got.Sweeper.Timers.IsolateOnPermanent)
 	require.Equal(t, 22, got.Sweeper.ZstdLevel)
 	require.Equal(t, 2, got.Postgres.PoolSize)
 	require.Empty(t, got.Ops.Addr, "an empty address switches the listener off")
@@ -179,11 +174,6 @@ func TestInconsistentSettingsAreRejected(t *testing.T) {
 			[]string{"QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS", "999"},
 			`QUEEN_SWEEPER_MAX_SLEEP_MS="1000": at most QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS (999) is allowed`,
 		},
-		"empty claims in order": {[]string{"QUEEN_SWEEPER_EMPTY_CLAIM_MIN_MS", "200"}, ""},
-		"empty claims reversed": {
-			[]string{"QUEEN_SWEEPER_EMPTY_CLAIM_MIN_MS", "201"},
-			`QUEEN_SWEEPER_EMPTY_CLAIM_MIN_MS="201": at most QUEEN_SWEEPER_EMPTY_CLAIM_MAX_MS (200) is allowed`,
-		},
 		"backoffs in order": {[]string{"QUEEN_SWEEPER_BACKOFF_MAX_MS", "1000"}, ""},
 		"backoffs reversed": {
 			[]string{"QUEEN_SWEEPER_BACKOFF_MAX_MS", "999"},
@@ -198,12 +188,8 @@ func TestInconsistentSettingsAreRejected(t *testing.T) {
 			[]string{"QUEEN_V2_ZSTD_LEVEL", "23"},
 			`QUEEN_V2_ZSTD_LEVEL="23": a whole number between 1 and 22 is allowed`,
 		},
-		"staging at its lower bounds": {[]string{"QUEEN_SWEEPER_STAGING_POLL_MS", "1", "QUEEN_SWEEPER_DEDUP_CACHE_MB", "1"}, ""},
-		"staging at its upper bounds": {[]string{"QUEEN_SWEEPER_STAGING_POLL_MS", "1000", "QUEEN_SWEEPER_DEDUP_CACHE_MB", "1048576"}, ""},
-		"no staging poll": {
-			[]string{"QUEEN_SWEEPER_STAGING_POLL_MS", "0"},
-			`QUEEN_SWEEPER_STAGING_POLL_MS="0": a number of milliseconds between 1 and 1000 is allowed`,
-		},
+		"staging at its lower bounds": {[]string{"QUEEN_SWEEPER_DEDUP_CACHE_MB", "1"}, ""},
+		"staging at its upper bounds": {[]string{"QUEEN_SWEEPER_DEDUP_CACHE_MB", "1048576"}, ""},
 		"dedup cache": {
 			[]string{"QUEEN_SWEEPER_DEDUP_CACHE_MB", "1048577"},
 			`QUEEN_SWEEPER_DEDUP_CACHE_MB="1048577": a whole number between 1 and 1048576 is allowed`,
@@ -240,7 +226,7 @@ func TestShowMasksSecretsAndWarnNamesMistakes(t *testing.T) {
 		`DB_POOL_SIZE=8`,
 		`msg="config: sweeper" QUEEN_SWEEPER=true QUEEN_SWEEPER_MIN_SLEEP_MS=5 QUEEN_SWEEPER_MAX_SLEEP_MS=1000 `,
 		`QUEEN_KV_EXPIRE_EVERY_MS=1000 QUEEN_KV_EXPIRE_BATCH=1000 QUEEN_KV_USAGE_EVERY_MS=300000 `,
-		`QUEEN_SWEEPER_STAGING_POLL_MS=20 QUEEN_SWEEPER_DEDUP_CACHE_MB=64 QUEEN_V2_ZSTD_LEVEL=3`,
+		`QUEEN_SWEEPER_DEDUP_CACHE_MB=64 QUEEN_V2_ZSTD_LEVEL=3`,
 		`msg="config: mesh" `, `QUEEN_SYNC_SECRET="<set:6 chars>"`, `on=true`,
 		`level=WARN msg="environment variable is not read" variable=QUEEN_SWEEPER_SHARDS`,
 		`variable=QUEEN_SWEEPER_LEASE_MS lease=29.999s statement_timeout=30s`,

@@ -3,7 +3,7 @@
 // # The loop
 //
 // A pass begins with one probe. It then fires due schedules, promotes due delayed rows and moves one
-// batch, each as a bounded step. The next pass follows at once while work is left, after Config.Poll
+// batch, each as a bounded step. The next pass follows at once while work is left, after busyPoll
 // while messages keep coming, and otherwise after a second or at the next due time.
 //
 // # A move

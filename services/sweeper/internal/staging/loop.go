@@ -12,11 +12,13 @@ import (
 )
 
 const (
+	// busyPoll is the time between probes while messages keep coming, and so most of their delay.
+	busyPoll = 20 * time.Millisecond
 	// idlePoll is the time between probes after a quiet spell, and so most of the delay of a message that ends it.
 	idlePoll = 100 * time.Millisecond
 	// maxPoll is the longest time between probes. It is also the shortest interval of a schedule.
 	maxPoll = time.Second
-	// busyFor is how long Config.Poll applies after the last message.
+	// busyFor is how long busyPoll applies after the last message.
 	busyFor = 5 * time.Second
 	// probeShare limits probes to this fraction of the time. They slow down while an open transaction
 	// keeps deleted rows from being vacuumed.
@@ -81,7 +83,7 @@ func (m *Mover) pass(ctx context.Context, r *Report) outcome {
 	}
 	probed := time.Now()
 	after := func(least time.Duration) time.Time {
-		return began.Add(min(max(least, m.cfg.Poll, probeShare*probed.Sub(began)), maxPoll))
+		return began.Add(min(max(least, m.poll, probeShare*probed.Sub(began)), maxPoll))
 	}
 	o := outcome{wake: after(idlePoll)}
 	scheduled := 0

@@ -34,7 +34,7 @@ func TestTheLoopPollsOftenOnlyWhileMessagesCome(t *testing.T) {
 
 	f.exec(`SELECT queen.send('q', '1')`)
 	least, most := f.pause(m)
-	require.LessOrEqual(t, least, max(m.cfg.Poll, probeShare*(most-least)))
+	require.LessOrEqual(t, least, max(m.poll, probeShare*(most-least)))
 	m.lastSent = m.lastSent.Add(-busyFor)
 	idle("the last message is old")
 

@@ -62,7 +62,7 @@ func TestSweepersShareTheWorkInOrder(t *testing.T) {
 	f.exec(`SELECT queen.send('q', '1', 'p' || p) FROM generate_series(1, $1::INT) AS p`, partitions)
 	for i := range 3 {
 		m := f.mover()
-		m.cfg.Poll, m.limit.Rows, m.lastSent = time.Millisecond, 7+10*i, time.Now()
+		m.poll, m.limit.Rows, m.lastSent = time.Millisecond, 7+10*i, time.Now()
 		running.Go(func() { _ = m.Run(ctx) })
 	}
 	for i := range rounds {

@@ -32,8 +32,6 @@ const (
 
 // Config holds the variables of the loop.
 type Config struct {
-	// Poll is the time between probes while messages keep coming. Its upper bound is maxPoll.
-	Poll time.Duration `envconfig:"QUEEN_SWEEPER_STAGING_POLL_MS" default:"20" between:"1,1000"`
 	// DedupCacheMB bounds the cache of dedup windows, in MiB. Only partitions that are sent messages
 	// with transaction ids use it.
 	DedupCacheMB int `envconfig:"QUEEN_SWEEPER_DEDUP_CACHE_MB" default:"64" between:"1,1_048_576"`
@@ -60,7 +58,7 @@ type Deps struct {
 // concurrent use.
 type Mover struct {
 	Deps
-	cfg        Config
+	poll       time.Duration // busyPoll, except in tests
 	limit      store.StagedLimit
 	watermarks *dedup.Cache
 	metrics    *metrics
@@ -80,7 +78,7 @@ type Mover struct {
 // New returns a Mover. It does not connect to the database.
 func New(cfg Config, deps Deps) (*Mover, error) {
 	m := &Mover{
-		Deps: deps, cfg: cfg, metrics: newMetrics(deps.Meter), limit: store.StagedLimit{Rows: BatchRows, Bytes: BatchBytes}, windows: map[queueKey]int{},
+		Deps: deps, poll: busyPoll, metrics: newMetrics(deps.Meter), limit: store.StagedLimit{Rows: BatchRows, Bytes: BatchBytes}, windows: map[queueKey]int{},
 		failureLog: logging.Quiet{Every: logInterval}, deadLetterLog: logging.Quiet{Every: logInterval},
 	}
 	m.shards.next = int16(rand.IntN(store.SweepShards))

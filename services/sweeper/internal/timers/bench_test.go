@@ -86,7 +86,7 @@ func BenchmarkDrainByTwo(b *testing.B) {
 func drainSequentially(b *testing.B, s *Sweeper, size int) {
 	for {
 		claimed, err := s.db.TimersClaim(b.Context(), store.TimerClaim{
-			Shards: store.Shards(0), Lease: time.Minute, Rows: size, PerTenant: s.cfg.FireRatePerTenant,
+			Shards: store.Shards(0), Lease: time.Minute, Rows: size, PerTenant: timersPerTenant,
 		})
 		require.NoError(b, err)
 		if len(claimed) == 0 {

@@ -10,6 +10,17 @@ import (
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 )
 
+const (
+	// emptyClaimMin and emptyClaimMax bound the random sleep after a claim that returned nothing although timers were
+	// due. Another sweeper has them, and the two must not move in step.
+	emptyClaimMin, emptyClaimMax = 25 * time.Millisecond, 200 * time.Millisecond
+	// dueCap limits the due timers that a probe counts, so that it stays cheap during a backlog.
+	dueCap = 2000
+	// timersPerTenant limits the timers of one tenant that a claim takes from one shard, so that a large claim serves
+	// other tenants too. It has an effect only below a shard's share of a claim, which is 1/64 of a claim of more than 512.
+	timersPerTenant = 50
+)
+
 // Config holds the variables of the loop. A number below its lower bound is raised,
 // because a sleep of 0 would be a busy loop that holds a connection.
 type Config struct {
@@ -22,18 +33,12 @@ type Config struct {
 	// keep doubling, up to IdleMaxSleep.
 	IdleMaxSleep    time.Duration `envconfig:"QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS" default:"30000" between:"1,86_400_000" floor:"1"`
 	IdleAfterPasses int           `envconfig:"QUEEN_SWEEPER_IDLE_AFTER_CYCLES" default:"5" between:"1,100_000" floor:"1"`
-	// EmptyClaimMin and EmptyClaimMax bound the random sleep after a claim that returned nothing
-	// although timers were due, which means that another sweeper has them.
-	EmptyClaimMin time.Duration `envconfig:"QUEEN_SWEEPER_EMPTY_CLAIM_MIN_MS" default:"25" between:"1,86_400_000" floor:"1"`
-	EmptyClaimMax time.Duration `envconfig:"QUEEN_SWEEPER_EMPTY_CLAIM_MAX_MS" default:"200" between:"1,86_400_000" floor:"1"`
 	// Lease is how long a claimed timer belongs to this sweeper. A drain stops claiming after half
 	// of it. The lower bound leaves enough time to fire a claim.
 	Lease time.Duration `envconfig:"QUEEN_SWEEPER_LEASE_MS" default:"30000" between:"100,86_400_000" floor:"100"`
-	// ClaimBatch and PassMaxRows limit the timers per claim and per pass. DueCap limits the due
-	// timers that a probe counts.
+	// ClaimBatch and PassMaxRows limit the timers per claim and per pass.
 	ClaimBatch  int `envconfig:"QUEEN_SWEEPER_CLAIM_BATCH" default:"200" between:"1,100_000" floor:"1"`
 	PassMaxRows int `envconfig:"QUEEN_SWEEPER_CYCLE_MAX_ROWS" default:"5000" between:"1,100_000" floor:"1"`
-	DueCap      int `envconfig:"QUEEN_SWEEPER_DUE_CAP" default:"2000" between:"1,100_000" floor:"1"`
 	// MaxFireBytes bounds the frames of one fire, which is one transaction. A larger timer is fired
 	// alone. The upper bound, 256 MiB, is well below PostgreSQL's limit on the size of a value.
 	MaxFireBytes int64 `envconfig:"QUEEN_SWEEPER_MAX_FIRE_BYTES" default:"8388608" between:"1,268_435_456" floor:"1"`
@@ -47,13 +52,6 @@ type Config struct {
 	BackoffMin       time.Duration `envconfig:"QUEEN_SWEEPER_BACKOFF_MIN_MS" default:"1000" between:"1,86_400_000" floor:"1"`
 	BackoffMax       time.Duration `envconfig:"QUEEN_SWEEPER_BACKOFF_MAX_MS" default:"60000" between:"1,86_400_000" floor:"1"`
 	TransientBackoff time.Duration `envconfig:"QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS" default:"1000" between:"1,86_400_000" floor:"1"`
-	// IsolateOnPermanent retries a permanently failed fire in smaller parts, so that only the
-	// faulty timers use up an attempt.
-	IsolateOnPermanent bool `envconfig:"QUEEN_SWEEPER_ISOLATE_ON_PERMANENT" default:"true"`
-	// FireRatePerTenant limits the timers of one tenant that a claim takes from one shard. It has
-	// an effect only if it is below a shard's share of a claim, which is 8, or 1/64 of a claim of
-	// more than 512.
-	FireRatePerTenant int `envconfig:"QUEEN_SWEEPER_FIRE_RATE_PER_TENANT" default:"50" between:"1,100_000" floor:"1"`
 
 	kv.Config
 }
@@ -63,7 +61,6 @@ func (c Config) Validate() error {
 	return errors.Join(
 		atMost("QUEEN_SWEEPER_MIN_SLEEP_MS", c.MinSleep, "QUEEN_SWEEPER_MAX_SLEEP_MS", c.MaxSleep),
 		atMost("QUEEN_SWEEPER_MAX_SLEEP_MS", c.MaxSleep, "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS", c.IdleMaxSleep),
-		atMost("QUEEN_SWEEPER_EMPTY_CLAIM_MIN_MS", c.EmptyClaimMin, "QUEEN_SWEEPER_EMPTY_CLAIM_MAX_MS", c.EmptyClaimMax),
 		atMost("QUEEN_SWEEPER_BACKOFF_MIN_MS", c.BackoffMin, "QUEEN_SWEEPER_BACKOFF_MAX_MS", c.BackoffMax),
 	)
 }

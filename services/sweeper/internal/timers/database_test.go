@@ -246,8 +246,9 @@ func TestPartitionReceivesTimersInDueOrder(t *testing.T) {
 		s := newFixture(t)
 		s.insertDue(timers, 7)
 		cfg := defaults()
-		cfg.Parallelism, cfg.ClaimBatch, cfg.MaxFireBytes, cfg.FireRatePerTenant = c.parallelism, c.claim, int64(c.bytes), 100
+		cfg.Parallelism, cfg.ClaimBatch, cfg.MaxFireBytes = c.parallelism, c.claim, int64(c.bytes)
 		sweeper, h := s.sweeper(cfg)
+		sweeper.perTenant = 100
 		require.Equal(t, timers, s.once(sweeper).Fired)
 		require.GreaterOrEqual(t, len(h.fires), c.fires)
 		for partition, frames := range s.log() {
@@ -477,8 +478,9 @@ func TestClaimLimitsTimersPerTenant(t *testing.T) {
 		SELECT '00000000-0000-0000-0000-0000000000aa', 'q', 'k' || g, now(), 't' || g, gen_random_uuid(), '' FROM generate_series(1, 64) g`)
 	for share, small := range map[int]bool{1: true, 50: false} {
 		cfg := defaults()
-		cfg.FireRatePerTenant, cfg.PassMaxRows = share, 100
+		cfg.PassMaxRows = 100
 		sweeper, _ := s.sweeper(cfg)
+		sweeper.perTenant = share
 		_, _ = sweeper.pass(t.Context())
 		left := s.count(`SELECT count(*) FROM queen.log_timers WHERE tenant_id = '00000000-0000-0000-0000-0000000000aa'`)
 		if small {

@@ -197,7 +197,7 @@ func (d *drain) measure(claim []*claimedTimer) int64 {
 
 func (d *drain) claim(ctx context.Context, rows int) ([]*claimedTimer, error) {
 	claimed, err := d.db.TimersClaim(ctx, store.TimerClaim{
-		Shards: store.Shards(d.first), Lease: d.cfg.Lease, Rows: rows, PerTenant: d.cfg.FireRatePerTenant,
+		Shards: store.Shards(d.first), Lease: d.cfg.Lease, Rows: rows, PerTenant: d.perTenant,
 	})
 	if err != nil {
 		return nil, err

@@ -144,20 +144,6 @@ func TestIsolationFailsOnlyTheFaultyTimer(t *testing.T) {
 	})
 }
 
-func TestWithoutIsolationTheWholeFireFails(t *testing.T) {
-	t.Parallel()
-	cfg := defaults()
-	cfg.IsolateOnPermanent = false
-	inBubble(t, cfg, func(b *bubble) {
-		b.db.poison = "t0004"
-		b.db.add(5, 0)
-		report, _ := b.s.pass(b.Context())
-		require.Equal(b, 5, report.Failed)
-		require.Equal(b, []int{1, 1, 1, 1, 1}, b.attempts())
-		require.Len(b, b.calls(callFire), 1)
-	})
-}
-
 func TestTransientFailureEndsIsolation(t *testing.T) {
 	t.Parallel()
 	inBubble(t, defaults(), func(b *bubble) {
@@ -331,13 +317,13 @@ func TestTimersAreReleasedAfterPackTimeout(t *testing.T) {
 func TestBatchSizesReachTheStore(t *testing.T) {
 	t.Parallel()
 	cfg := defaults()
-	cfg.ClaimBatch, cfg.DueCap, cfg.ExpireBatch = 17, 33, 44
+	cfg.ClaimBatch, cfg.ExpireBatch = 17, 44
 	inBubble(t, cfg, func(b *bubble) {
 		b.db.add(100, 0)
 		_, err := b.s.Once(b.Context())
 		require.NoError(b, err)
 		require.Equal(b, 17, b.db.sizes(callClaim)[0])
-		require.Equal(b, 33, b.db.sizes(callDue)[0])
+		require.Equal(b, dueCap, b.db.sizes(callDue)[0])
 		require.Equal(b, 44, b.db.sizes(callExpire)[0])
 	})
 }

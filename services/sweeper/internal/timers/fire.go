@@ -68,7 +68,7 @@ func (d *drain) fire(ctx context.Context, v fireBatch) bool {
 	case class == sqlcall.RetryLater:
 		d.misconfigured(ctx, v.timers(), err)
 		return false
-	case d.cfg.IsolateOnPermanent && (len(v) > 1 || len(v[0].timers) > 1):
+	case len(v) > 1 || len(v[0].timers) > 1:
 		return d.isolate(ctx, v)
 	}
 	d.rejected(ctx, v.timers(), err)

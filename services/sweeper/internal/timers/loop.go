@@ -64,7 +64,7 @@ func (s *Sweeper) drainOutcome(d *drain) outcome {
 	r := outcome{pressure: s.pressure.level, work: d.failed || d.taken > 0 && d.sum.Stale < d.taken}
 	if !r.work {
 		r.emptyClaim = true
-		r.jitter = s.cfg.EmptyClaimMin + rand.N(s.cfg.EmptyClaimMax-s.cfg.EmptyClaimMin+1)
+		r.jitter = emptyClaimMin + rand.N(emptyClaimMax-emptyClaimMin+1)
 	}
 	return r
 }
@@ -75,7 +75,7 @@ func (s *Sweeper) probe(ctx context.Context) (store.TimersDue, error) {
 	if err := s.resume(ctx); err != nil {
 		return store.TimersDue{}, err
 	}
-	due, err := s.db.TimersDue(ctx, store.Shards(s.first), s.cfg.DueCap)
+	due, err := s.db.TimersDue(ctx, store.Shards(s.first), dueCap)
 	if err != nil {
 		return due, err
 	}

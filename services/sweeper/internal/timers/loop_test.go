@@ -126,9 +126,7 @@ func TestAnEmptyClaimBacksOffWithJitter(t *testing.T) {
 
 func TestHintDoesNotShortenEmptyClaimBackoff(t *testing.T) {
 	t.Parallel()
-	cfg := defaults()
-	cfg.EmptyClaimMin, cfg.EmptyClaimMax = 100*ms, 100*ms
-	inBubble(t, cfg, func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.stealing = true
 		b.db.add(1, 0)
 		b.start()
@@ -136,7 +134,7 @@ func TestHintDoesNotShortenEmptyClaimBackoff(t *testing.T) {
 			b.s.hints.Due(b.db.now())
 			b.advance(ms)
 		}
-		require.InDelta(b, 10, len(b.calls(callDue)), 1)
+		require.InDelta(b, int(time.Second/emptyClaimMin), len(b.calls(callDue)), 1)
 	})
 }
 

@@ -51,7 +51,7 @@ func (c *Config) sleep(r outcome) time.Duration {
 	case bandWork:
 		return min(c.MinSleep<<r.pressure, c.MaxSleep)
 	case bandEmptyClaim:
-		return min(max(r.jitter<<r.pressure, c.EmptyClaimMin), c.EmptyClaimMax<<r.pressure, c.MaxSleep)
+		return min(max(r.jitter<<r.pressure, emptyClaimMin), emptyClaimMax<<r.pressure, c.MaxSleep)
 	case bandNext:
 		return min(max(*r.next, c.MinSleep<<r.pressure), c.MaxSleep)
 	}
@@ -62,7 +62,7 @@ func (c *Config) sleep(r outcome) time.Duration {
 // a busy loop.
 func (c *Config) minSleep(r outcome) time.Duration {
 	if r.emptyClaim {
-		return min(c.EmptyClaimMin, c.sleep(r))
+		return min(emptyClaimMin, c.sleep(r))
 	}
 	return min(c.MinSleep<<r.pressure, c.MaxSleep)
 }

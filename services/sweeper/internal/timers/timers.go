@@ -48,19 +48,20 @@ type Deps struct {
 
 // Sweeper runs the pass of one process. Any number of processes may do so.
 type Sweeper struct {
-	cfg      Config
-	db       database
-	announce func(tenant uuid.UUID, queue, partition string, count int)
-	counters *collector.Counters
-	builder  *batchBuilder
-	log      *slog.Logger
-	metrics  *metrics
-	tracer   trace.Tracer
-	keys     *kv.Maintenance
-	others   *giveway.Way // detects other active sessions
-	switches *switches
-	hints    *Hints
-	totals   totals
+	cfg       Config
+	db        database
+	announce  func(tenant uuid.UUID, queue, partition string, count int)
+	counters  *collector.Counters
+	builder   *batchBuilder
+	log       *slog.Logger
+	metrics   *metrics
+	tracer    trace.Tracer
+	keys      *kv.Maintenance
+	others    *giveway.Way // detects other active sessions
+	switches  *switches
+	hints     *Hints
+	totals    totals
+	perTenant int // timersPerTenant, except in tests
 
 	interrupted atomic.Bool // by an outage; nothing is claimed or fired until resume has run
 
@@ -92,8 +93,8 @@ func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
 			packer: deps.Packer, reader: reader, keys: deps.Keys,
 			limit: cfg.MaxFireBytes, timeout: min(PackTimeout, cfg.Lease/4), seed: maphash.MakeSeed(),
 		},
-		tracer: deps.Tracers.Tracer("github.com/queenmq/queen/services/sweeper/internal/timers"),
-		hints:  deps.Hints, first: rand.IntN(store.SweepShards), logLimits: map[string]*logging.Quiet{},
+		tracer:    deps.Tracers.Tracer("github.com/queenmq/queen/services/sweeper/internal/timers"),
+		perTenant: timersPerTenant, hints: deps.Hints, first: rand.IntN(store.SweepShards), logLimits: map[string]*logging.Quiet{},
 	}
 	s.others = giveway.New(yieldConfig, s.db.OthersAtWork)
 	s.switches = &switches{
@@ -122,7 +123,7 @@ type Report struct {
 
 	// These fields come from the first probe.
 	Due       int
-	DueCapped bool          // the count reached DueCap
+	DueCapped bool          // the count reached dueCap
 	Late      time.Duration // lateness of the oldest due timer
 
 	FireOff bool // an operator has disabled firing

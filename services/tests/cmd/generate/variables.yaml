@@ -272,71 +272,40 @@ docs/internals/tuning.md:
   sections:
     - title: Admission
       readBy: [broker]
-      text: Admission limits the number of concurrent transactions. One class of work may hold two thirds of the slots, or 8 if that is more.
+      text: Admission limits the number of concurrent transactions to `DB_POOL_SIZE` less 8, but at least half of it, and at most 128. One class of work may hold two thirds of the slots, or 8 if that is more.
       variables:
-        QUEEN_ADMISSION_POOL_RESERVE: Connections reserved for health checks and listings, at most half of the pool.
-        QUEEN_ADMISSION_MAX: The limit, unless the unreserved pool is smaller.
-        QUEEN_ADMISSION_SHARE_ACK, QUEEN_ADMISSION_SHARE_POP, QUEEN_ADMISSION_SHARE_PUSH, QUEEN_ADMISSION_SHARE_MAINT: Share of each class of work. The shares decide which waiter goes first once the limit is reached. Rounds go first while they hold less than half of the slots.
         QUEEN_ADMISSION_MAX_WAITING: Requests of one class that may wait. Further ones get 429 immediately.
-      defaults:
-        QUEEN_ADMISSION_MAX: "128"
     - title: Rounds
       readBy: [broker]
-      text: "A [round](architecture.md#a-round) commits the pending pushes, acks and claims of all queues together."
+      text: "A [round](architecture.md#a-round) commits the pending pushes, acks and claims of all queues together. A broker is busy while its recent rounds had 6 pushes or more on average. A push counts once for each of its partitions."
       variables:
-        QUEEN_V2_BUNDLE_MAX: Partitions that a round pushes to, at most 1024.
         QUEEN_V2_FUSION_MAX_INFLIGHT: Concurrent rounds with pushes, and those without. A round that has taken 50 ms does not count.
-        QUEEN_POP_FUSION: Let claims join the rounds.
-        QUEEN_ACK_FUSION: Let acks join the rounds, and share other transactions.
-        QUEEN_ADMISSION_BUSY_REQUESTS: The number of concurrent pushes, up to 10000, from which a broker is busy, which means that its recent rounds had half as many. A push counts once for each of its partitions. With 0 it always is, which saves processor time and adds latency.
-        QUEEN_V2_FUSION_GATHER_MS: Longest time for which a round waits for the other active producers, at most 1000. Unless the broker is busy, that is 1 ms at most. 0 disables the wait.
-        QUEEN_POP_FUSION_PACE_MS: Interval between the claims of a group on a busy broker. It does not apply after a full batch, or to a group with a backlog. 0 disables throttling.
       defaults:
         QUEEN_V2_FUSION_MAX_INFLIGHT: "the number of processors"
     - title: Pushes
       readBy: [broker]
       variables:
-        QUEEN_DEDUP_CACHE: Cache deduplication windows. If false, every push searches its window in the database.
-        QUEEN_CACHE_REFRESH_INTERVAL_MS: Longest time that queue options are cached, at least 1000. Values above 30000 count as 30000. A hint refreshes the cache immediately.
-        FILE_BUFFER_FLUSH_MS: The pause of a drain that has nothing to do or has failed.
-        FILE_BUFFER_MAX_BATCH: The most partitions that one transaction of the drain writes.
+        QUEEN_CACHE_REFRESH_INTERVAL_MS: Longest time that queue options are cached, from 1000 to 30000. A hint refreshes the cache immediately.
         FILE_BUFFER_EVENTS_PER_FILE: The number of messages after which a new file begins. One also begins after 16 MiB, or an eighth of `FILE_BUFFER_MAX_BYTES`.
     - title: Pops
       readBy: [broker]
       variables:
-        QUEEN_HOTLIST: Track the partitions with pending messages in memory. If false, every pop of a queue searches the database, and fair shares have no effect.
         QUEEN_HOTLIST_RESEED_MS: How often a hot list is rebuilt from the database. For very large queues the interval grows up to tenfold, so that rebuilding takes a twentieth of the time.
-        QUEEN_HOTLIST_IDLE_SWEEP_MS: How long an unused queue stays in the hot list. 0 keeps it forever.
         QUEEN_HOTLIST_WINDOW_BATCH: Number of pending messages that ends a partition's `windowBuffer` early.
-        QUEEN_POP_AUTOPILOT: "`off` makes pops ignore [`autopilot=true`](../reference/delivery.md#autopilot)."
-        QUEEN_POP_AUTOPILOT_BATCH: Largest batch that autopilot chooses, from 1 to 10000.
         QUEEN_SEGMENT_CACHE_MB: Memory for decoded segments that have been delivered only in part.
         POP_WAIT_INITIAL_INTERVAL_MS: First polling interval of pops that wait on one partition, or on a namespace and task. Pops that wait on a whole queue poll every second.
-        POP_WAIT_BACKOFF_THRESHOLD: Empty polls before the interval grows.
-        POP_WAIT_BACKOFF_MULTIPLIER: Factor by which it grows.
-        POP_WAIT_MAX_INTERVAL_MS: Longest polling interval.
-        QUEEN_POP_PENDING_GATE: Run a cheap probe before those polls, and claim only if it finds messages.
+        POP_WAIT_MAX_INTERVAL_MS: Longest polling interval. The interval grows after three empty polls.
     - title: Acks
       readBy: [broker]
       variables:
-        QUEEN_ACK_REGISTRY: Remember delivered batches, so that the ack of a whole batch is one cursor update.
-        QUEEN_ACK_REGISTRY_MB: Memory for those batches.
-        QUEEN_ACK_FUSION_SHARDS: Concurrent shared transactions for acks that do not complete a whole batch. More mean fewer acks per commit.
-    - title: HTTP and keys
+        QUEEN_ACK_REGISTRY_MB: Memory for delivered batches, with which the ack of a whole batch is one cursor update.
+    - title: Listings and keys
       readBy: [broker]
       variables:
         QUEEN_BROWSE_PREVIEW_BYTES: Payloads in a message listing are cut to this length, at most 1 MiB.
-        QUEEN_LOG_TOPN_QUEUES: Number of busiest queues that get their own `rates` log line.
         QUEEN_FETCH_SAFE_FLOOR_MS: How far in the past `safeTime` of `POST /api/v1/partitions/changed` lies if the broker's role cannot see when other sessions' transactions began.
-        QUEEN_HTTP_FAST_PATH: Use a lighter HTTP server for keep-alive connections that only push, pop and ack, and for those of the SQS API. The responses are the same.
-        QUEEN_KV_FLIGHTS: Concurrent database calls per kind of key operation. Further operations are batched. -1 disables batching.
-        QUEEN_KV_STANDALONE_SHED_AFTER: After this many consecutive calls find no free connection, key writes outside transactions are rejected.
         QUEEN_KV_MAX_TENANTS: Number of tenants whose rates and quotas are kept in memory.
         QUEEN_KV_QUOTA_REFRESH_MS: How often quotas and usage are read, at least 1000.
-        QUEEN_KV_QUOTA_RELEASE_PERCENT: A blocked tenant may write again below this share of its quota.
-        QUEEN_KV_QUOTA_HOT_PERCENT: Above this share of a quota, usage is read more often.
-      defaults:
-        QUEEN_KV_FLIGHTS: "half of `QUEEN_KV_POOL_SIZE`, at most 12"
     - title: Segments and the mesh
       readBy: [broker, sweeper]
       variables:
@@ -356,21 +325,16 @@ docs/internals/tuning.md:
       readBy: [sweeper]
       variables:
         QUEEN_SWEEPER_MAX_SLEEP_MS: Longest interval between polls for due timers. A timer whose hint is lost can be this late.
-        QUEEN_SWEEPER_STAGING_POLL_MS: Interval between polls for [staged messages](../sql.md), from 1 to 1000. It applies for 5 s after the last one; otherwise the interval is at least 100.
         QUEEN_KV_EXPIRE_EVERY_MS: How often expired keys are deleted.
         QUEEN_SWEEPER_MIN_SLEEP_MS: Pause between cycles while timers are due.
         QUEEN_SWEEPER_IDLE_AFTER_CYCLES: After this many cycles with no keys and no timers, the intervals of key expiry and usage measurement start to double.
         QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS: Limit of that doubling.
-        QUEEN_SWEEPER_EMPTY_CLAIM_MIN_MS, QUEEN_SWEEPER_EMPTY_CLAIM_MAX_MS: Range of the random pause after another sweeper claimed the due timers first.
         QUEEN_SWEEPER_CLAIM_BATCH: Timers per claim.
         QUEEN_SWEEPER_CYCLE_MAX_ROWS: Timers per cycle.
-        QUEEN_SWEEPER_DUE_CAP: The count of due timers stops at this number.
         QUEEN_SWEEPER_MAX_FIRE_BYTES: Bytes per transaction that fires timers.
         QUEEN_SWEEPER_PARALLELISM: Number of such transactions at once, at most 16. They compete with pushes.
-        QUEEN_SWEEPER_FIRE_RATE_PER_TENANT: Timers of one tenant per claim in each of the 64 shards, so that no tenant starves the others.
         QUEEN_SWEEPER_BACKOFF_MIN_MS, QUEEN_SWEEPER_BACKOFF_MAX_MS: Range of the growing delay before a timer that failed permanently is retried.
         QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS: Delay after a transient database error.
-        QUEEN_SWEEPER_ISOLATE_ON_PERMANENT: Retry a failed transaction in parts, so that only the faulty timers use up an attempt.
         QUEEN_KV_EXPIRE_BATCH: Expired keys deleted per call.
     - title: Variables without effect
       readBy: [maintainer]

@@ -33,7 +33,7 @@ func TestNamesAndPayloadsArriveUnchanged(t *testing.T) {
 
 func TestAutopilotReportsWhatTheBrokerChose(t *testing.T) {
 	t.Parallel()
-	c, ctx := connect(t, harness.StartOne(t, "QUEEN_HOTLIST=1")), t.Context()
+	c, ctx := connect(t, harness.StartOne(t)), t.Context()
 	_, err := c.Push(ctx, client.Outgoing{Queue: "q", Partition: "a", Payload: 1}, client.Outgoing{Queue: "q", Partition: "b", Payload: 2})
 	require.NoError(t, err)
 	batch, err := c.Pop(ctx, client.PopOptions{Queue: "q", Group: "g", Batch: 20, Autopilot: true})

@@ -69,7 +69,7 @@ func TestHeaders(t *testing.T) {
 	t.Parallel()
 	key := "QUEEN_ENCRYPTION_KEY=" + strings.Repeat("5a", 32)
 	b := harness.StartOne(t, key, "QUEEN_PROPAGATE_TRACE=true", "QUEEN_EPHEMERAL_REQUIRE_GRANT=false",
-		"FILE_BUFFER_DIR="+filepath.Join(t.TempDir(), "spool"), "FILE_BUFFER_FLUSH_MS=10")
+		"FILE_BUFFER_DIR="+filepath.Join(t.TempDir(), "spool"))
 	harness.StartSweeper(t, b.DB, append(slices.Clone(quickAttempts), key, "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS=1000")...)
 	for name, run := range map[string]func(*testing.T, *harness.Broker, string){
 		"timers": timersKeepHeaders, "encryption": headersStayInTheClear, "spool": spoolKeepsHeaders, "ephemeral": ephemeralMessagesKeepHeaders,

@@ -49,24 +49,16 @@ func TestMetricsCountAttemptsByOutcome(t *testing.T) {
 	awaitMetric(t, b, "queen_webhooks_running", 2)
 }
 
-func TestDeliveryNeedsNeitherMeshNorHotList(t *testing.T) {
+func TestDeliveryNeedsNoMesh(t *testing.T) {
 	t.Parallel()
-	for name, setup := range map[string]harness.Setup{
-		"no mesh":     {Brokers: 2, NoMesh: true},
-		"no hot list": {Brokers: 2, Env: []string{"QUEEN_HOTLIST=0", "QUEEN_ACK_REGISTRY=0"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b := start(t, setup)
-			h := newHook(t, b.Client, quickRetries, failFirstAttempts)
-			for i, one := range b.Each {
-				h.client = one.Client
-				h.fill(t, 5, 2)
-				h.AwaitInOrder(t, 10*(i+1))
-			}
-			require.Len(t, h.attempts(), 40)
-		})
+	b := start(t, harness.Setup{Brokers: 2, NoMesh: true})
+	h := newHook(t, b.Client, quickRetries, failFirstAttempts)
+	for i, one := range b.Each {
+		h.client = one.Client
+		h.fill(t, 5, 2)
+		h.AwaitInOrder(t, 10*(i+1))
 	}
+	require.Len(t, h.attempts(), 40)
 }
 
 func TestPopMaintenanceStopsDeliveries(t *testing.T) {

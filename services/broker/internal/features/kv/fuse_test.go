@@ -19,7 +19,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/attribute"
 
-	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
@@ -101,7 +100,7 @@ func TestOperationsThatWaitShareTheNextCall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: withCalls(t, 1, h)}
 		other := uuid.New()
 		c.send(tenant, op("incr", 0))
 		first := <-h.calls
@@ -137,7 +136,7 @@ func TestKeyIsWrittenByOneBatchAtATime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 2}, h, noQuotas{})}
+		c := &clients{t: t, service: withCalls(t, 2, h)}
 		c.send(tenant, op("incr", 0))
 		first := <-h.calls
 		c.send(tenant, op("put", 0))
@@ -163,7 +162,7 @@ func TestBatchIsLimitedTo32Operations(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: withCalls(t, 1, h)}
 		c.send(tenant, op("get", 0))
 		first := <-h.calls
 		for i := range 33 {
@@ -184,7 +183,7 @@ func TestBatchIsLimitedTo256KiB(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: withCalls(t, 1, h)}
 		large := func(key, size int) string {
 			head := fmt.Sprintf(`{"op":"put","ns":"n","key":"k%d","forever":true,"value":""}`, key)
 			return strings.Replace(head, `""`, `"`+strings.Repeat("v", size-len(head))+`"`, 1)
@@ -225,7 +224,7 @@ func TestRejectedBatchIsRepeatedOneByOne(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				h := newHeldStore()
-				c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
+				c := &clients{t: t, service: withCalls(t, 1, h)}
 				c.send(tenant, op("get", 0))
 				first := <-h.calls
 				c.send(tenant, op("incr", 1))
@@ -268,7 +267,7 @@ func TestOnlySimpleSingleKeyCallsAreBatched(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				h := newHeldStore()
-				c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
+				c := &clients{t: t, service: withCalls(t, 1, h)}
 				c.send(tenant, op("get", 0))
 				first := <-h.calls
 				c.send(tenant, ops)
@@ -282,30 +281,12 @@ func TestOnlySimpleSingleKeyCallsAreBatched(t *testing.T) {
 	}
 }
 
-func TestBatchingCanBeDisabled(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, config.KV{Concurrency: -1}, h, noQuotas{})}
-		var under []heldCall
-		for i := range 5 {
-			c.send(tenant, op("incr", i%2))
-			under = append(under, <-h.calls)
-		}
-		for _, u := range under {
-			require.False(t, u.together)
-			u.response <- nil
-		}
-		c.all.Wait()
-	})
-}
-
 // A batch that waits for a row lock does not block operations on other rows.
 func TestStuckBatchDoesNotCountAsRunning(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: withCalls(t, 1, h)}
 		c.send(tenant, op("incr", 0))
 		stuck := <-h.calls
 		c.send(tenant, op("incr", 0))
@@ -333,7 +314,7 @@ func TestOperationWaitsAtMostASecondForABatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: withCalls(t, 1, h)}
 		c.send(tenant, op("incr", 0))
 		first := <-h.calls
 		c.send(tenant, op("incr", 0))
@@ -360,7 +341,7 @@ func TestConcurrentCallersGetTheirOwnResults(t *testing.T) {
 	const callers, rounds = 24, 40
 	db := pgtest.New(t)
 	st := store.New(db)
-	s := newService(t, config.KV{Concurrency: 2}, st, noQuotas{})
+	s := withCalls(t, 2, st)
 	var wg sync.WaitGroup
 	var applied atomic.Int64
 	for c := range callers {
@@ -400,7 +381,7 @@ func TestLockedKeyDoesNotDelayOtherKeys(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.NewConfig(t)
 	other := open(t, cfg)
-	s := newService(t, config.KV{Concurrency: 1}, store.New(open(t, cfg)), noQuotas{})
+	s := withCalls(t, 1, store.New(open(t, cfg)))
 	incr := func(key int) string { return op("incr", key) }
 	require.Empty(t, apply(t, s, incr(0)))
 	var held sync.WaitGroup
@@ -431,7 +412,7 @@ func TestASharedCallIsLinkedWithItsRequests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h, rec := newHeldStore(), telemetrytest.New(t)
-		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: withCalls(t, 1, h)}
 		sendAs := func(ctx context.Context, operation string) {
 			c.all.Go(func() { _, _ = c.service.Apply(ctx, tenant, json.RawMessage("["+operation+"]")) })
 			synctest.Wait()

@@ -18,9 +18,7 @@ import (
 
 // Build returns the Service and adds its routes.
 func Build(c *core.Core, api *httpapi.API) *Service {
-	cfg := c.Config.KV
-	cfg.Concurrency = c.Config.KVConcurrency()
-	s := New(cfg, Deps{Store: c.KeysStore, Gate: c.Quotas, Meter: c.Meter("kv")})
+	s := New(c.Config.KV, c.Config.KVPoolSize(), Deps{Store: c.KeysStore, Gate: c.Quotas, Meter: c.Meter("kv")})
 	(&Routes{API: api, Keys: s}).Register()
 	return s
 }

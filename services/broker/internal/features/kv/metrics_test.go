@@ -16,7 +16,7 @@ func TestOperationsAreCountedByTheirPath(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h, reader := newHeldStore(), sdk.NewManualReader()
-		s := newMeasuredService(t, config.KV{Concurrency: 1}, h, noQuotas{}, sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
+		s := newMeasuredService(t, config.KV{}, 1, h, noQuotas{}, sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
 		c := &clients{t: t, service: s}
 		c.send(tenant, op("get", 0))
 		first := <-h.calls

@@ -47,19 +47,18 @@ type Service struct {
 	store   Store
 	gate    Gate
 	shed    shed
-	fuser   *fuser // nil if batching is disabled
+	fuser   *fuser
 	metrics *metrics
 }
 
-// New returns a Service. A negative cfg.Concurrency switches batching off.
-func New(cfg config.KV, deps Deps) *Service {
-	s := &Service{cfg: cfg, store: deps.Store, gate: deps.Gate, shed: shed{after: int64(cfg.ShedAfter)}}
-	coalesced := func() int64 { return 0 }
-	if cfg.Concurrency > 0 {
-		s.fuser = newFuser(deps.Store, cfg.Concurrency)
-		coalesced = s.fuser.coalesced.Load
-	}
-	s.metrics = newMetrics(deps.Meter, &s.shed, coalesced)
+// maxCalls limits the concurrent calls for single operations, which use half of the pool. Further operations wait and share
+// the next call. That is cheaper, but with fewer than a dozen calls it gains little more, and operations wait longer.
+const maxCalls = 12
+
+// New returns a Service for a store with some connections, at least 2.
+func New(cfg config.KV, connections int, deps Deps) *Service {
+	s := &Service{cfg: cfg, store: deps.Store, gate: deps.Gate, fuser: newFuser(deps.Store, min(connections/2, maxCalls))}
+	s.metrics = newMetrics(deps.Meter, &s.shed, s.fuser.coalesced.Load)
 	return s
 }
 
@@ -114,7 +113,7 @@ func (s *Service) CountTransactionOps(ops int) {
 
 // call sends the operations to the database, in a batch if they are a single operation on one key.
 func (s *Service) call(ctx context.Context, tenant uuid.UUID, ops json.RawMessage, in *inspection) (json.RawMessage, error) {
-	if one, ok := in.single(); ok && s.fuser != nil {
+	if one, ok := in.single(); ok {
 		return s.fuser.do(ctx, tenant, ops, one)
 	}
 	return s.store.KVApply(ctx, tenant, ops)
@@ -178,6 +177,9 @@ func (s *Service) console(tenant uuid.UUID, read func() (json.RawMessage, error)
 	return out, nil
 }
 
+// shedAfter is how many calls in a row must find the pool exhausted. A single one says little about the load.
+const shedAfter = 5
+
 // shedFor is how long writes are rejected after the last call that found the pool exhausted. It
 // lets writes resume even if no read arrives to show that the pool has recovered.
 const shedFor = time.Second
@@ -185,13 +187,12 @@ const shedFor = time.Second
 // shed rejects writes while the pool is exhausted. It stops as soon as any call gets a connection,
 // or after shedFor. If the next write finds the pool exhausted again, it resumes immediately.
 type shed struct {
-	after    int64
 	rejected atomic.Int64 // consecutive calls that found the pool exhausted
 	last     atomic.Int64 // time of the last such call, in Unix nanoseconds
 }
 
 func (s *shed) on() bool {
-	return s.rejected.Load() >= s.after && time.Since(time.Unix(0, s.last.Load())) < shedFor
+	return s.rejected.Load() >= shedAfter && time.Since(time.Unix(0, s.last.Load())) < shedFor
 }
 
 // noConnection records a call that found the pool exhausted.

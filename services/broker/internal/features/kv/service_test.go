@@ -70,14 +70,20 @@ func (quotas) KVQuotas(context.Context, int) ([]store.KVQuota, error) {
 
 func newService(t testing.TB, cfg config.KV, st kv.Store, of limits.QuotaStore) *kv.Service {
 	t.Helper()
-	return newMeasuredService(t, cfg, st, of, noop.Meter{})
+	return newMeasuredService(t, cfg, 12, st, of, noop.Meter{})
 }
 
-func newMeasuredService(t testing.TB, cfg config.KV, st kv.Store, of limits.QuotaStore, meter metric.Meter) *kv.Service {
+// withCalls returns a Service that runs a number of calls for single operations at once.
+func withCalls(t testing.TB, calls int, st kv.Store) *kv.Service {
+	t.Helper()
+	return newMeasuredService(t, config.KV{}, calls, st, noQuotas{}, noop.Meter{})
+}
+
+func newMeasuredService(t testing.TB, cfg config.KV, calls int, st kv.Store, of limits.QuotaStore, meter metric.Meter) *kv.Service {
 	t.Helper()
 	gate := brokertest.Quotas(limits.QuotaConfig{}, of, logtest.New(t))
 	require.NoError(t, gate.Start(t.Context()))
-	s := kv.New(brokertest.KV(cfg), kv.Deps{Store: st, Gate: gate, Meter: meter})
+	s := kv.New(brokertest.Defaults(cfg), 2*calls, kv.Deps{Store: st, Gate: gate, Meter: meter})
 	return s
 }
 
@@ -104,8 +110,8 @@ func TestWritesArePausedWhileThePoolIsExhausted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const exhausted, paused = "kv_unavailable kv_pool_exhausted", "kv_unavailable kv_standalone_paused"
 		f := &fakeStore{err: errExhausted}
-		s := newService(t, config.KV{ShedAfter: 3}, f, noQuotas{})
-		for range 2 {
+		s := newService(t, config.KV{}, f, noQuotas{})
+		for range 4 {
 			require.Equal(t, exhausted, apply(t, s, aPut))
 		}
 		require.Equal(t, exhausted, apply(t, s, aGet), "reads count as failures but are not paused")
@@ -119,7 +125,7 @@ func TestWritesArePausedWhileThePoolIsExhausted(t *testing.T) {
 		require.Empty(t, apply(t, s, aPut), "a read that gets a connection ends the pause")
 
 		f.err = errExhausted
-		for range 3 {
+		for range 5 {
 			require.Equal(t, exhausted, apply(t, s, aPut))
 		}
 		require.Equal(t, paused, apply(t, s, aPut))
@@ -141,8 +147,8 @@ func (noQuotas) KVQuotas(context.Context, int) ([]store.KVQuota, error) { return
 func TestUnreachableDatabasePausesNothing(t *testing.T) {
 	t.Parallel()
 	f := &fakeStore{err: fmt.Errorf("apply: %w: refused", pgdb.ErrPool)}
-	s := newService(t, config.KV{ShedAfter: 1}, f, noQuotas{})
-	for range 3 {
+	s := newService(t, config.KV{}, f, noQuotas{})
+	for range 7 {
 		require.Equal(t, "kv_unavailable connection", apply(t, s, aPut))
 	}
 }
@@ -183,8 +189,10 @@ func TestPausedWriteIsNotCharged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeStore{err: errExhausted}
-		s := newService(t, config.KV{ShedAfter: 1}, f, quotas{})
-		apply(t, s, aPut)
+		s := newService(t, config.KV{}, f, quotas{})
+		for range 5 {
+			apply(t, s, aPut)
+		}
 		require.Contains(t, apply(t, s, aPut), "kv_standalone_paused")
 		f.err = nil
 		require.Empty(t, apply(t, s, aGet))

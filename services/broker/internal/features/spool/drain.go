@@ -24,6 +24,13 @@ import (
 // purgeInterval is the least time between two purges of the spool's expired rows.
 const purgeInterval = time.Hour
 
+const (
+	// drainPause is the pause of a drain that is idle or has failed.
+	drainPause = 100 * time.Millisecond
+	// roundPartitions limits the partitions that one transaction of the drain locks, because pushes to them wait.
+	roundPartitions = 256
+)
+
 // drain moves messages from the log to the database. One goroutine owns it.
 type drain struct {
 	*Spool
@@ -57,7 +64,7 @@ func (d *drain) run(ctx context.Context) {
 			d.pruned = time.Now()
 		}
 		if d.Modes.PushMaintenance() || d.Away() || !d.next(ctx) {
-			lifecycle.Sleep(ctx, d.cfg.Flush)
+			lifecycle.Sleep(ctx, drainPause)
 		}
 	}
 }

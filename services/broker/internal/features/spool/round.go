@@ -101,7 +101,7 @@ func (d *drain) read(ctx context.Context, memory *limits.Reservation) (*round, e
 				b = byName[m.Partition]
 			}
 			if b == nil {
-				if len(r.writes) == d.cfg.MaxBatch {
+				if len(r.writes) == roundPartitions {
 					return r.end(d.head, in), nil
 				}
 				b = &partitionWrite{to: m.Partition}

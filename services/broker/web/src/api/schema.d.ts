@@ -6897,8 +6897,7 @@ export interface components {
         concurrent: boolean;
         /**
          * @description Lets the broker choose whichever of `batch` and `partitions` is omitted. It applies to a pop
-         *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults, as
-         *     all do if the broker has autopilot or its hot list switched off.
+         *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults.
          */
         autopilot: boolean;
         /** @description Only this queue. */
@@ -7050,8 +7049,7 @@ export interface operations {
                 concurrent?: components["parameters"]["concurrent"];
                 /**
                  * @description Lets the broker choose whichever of `batch` and `partitions` is omitted. It applies to a pop
-                 *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults, as
-                 *     all do if the broker has autopilot or its hot list switched off.
+                 *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults.
                  */
                 autopilot?: components["parameters"]["autopilot"];
             };
@@ -7120,8 +7118,7 @@ export interface operations {
                 concurrent?: components["parameters"]["concurrent"];
                 /**
                  * @description Lets the broker choose whichever of `batch` and `partitions` is omitted. It applies to a pop
-                 *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults, as
-                 *     all do if the broker has autopilot or its hot list switched off.
+                 *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults.
                  */
                 autopilot?: components["parameters"]["autopilot"];
             };

@@ -109,7 +109,7 @@ func Build(c *core.Core, engine *sqs.Service, main *listener.Server) (_ *API, er
 			return nil, err
 		}
 	}
-	a := New(Config{Addr: cfg.SQSAddr(), Origin: cfg.SQS.URL, FastPath: cfg.Server.FastPath}, deps)
+	a := New(Config{Addr: cfg.SQSAddr(), Origin: cfg.SQS.URL, FastPath: true}, deps)
 	a.Server.ShareTLS(main)
 	return a, nil
 }
