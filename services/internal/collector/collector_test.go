@@ -136,8 +136,6 @@ func TestTheIntervalHasAFloor(t *testing.T) {
 	} {
 		require.Equal(t, effective, Config{Flush: requested}.interval(), requested)
 	}
-	require.NoError(t, Config{Flush: 24 * time.Hour}.Validate())
-	require.ErrorContains(t, Config{Flush: 24*time.Hour + time.Millisecond}.Validate(), "METRICS_FLUSH_MS")
 }
 
 func TestFailedFlushIsRetriedWithoutLosingCounts(t *testing.T) {

@@ -1,75 +1,83 @@
 package config
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"reflect"
+	"log/slog"
+	"os"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/queenmq/queen/services/internal/logging"
 )
 
-// outOfBounds checks the tag between on the fields of a struct and of those that it embeds.
-func outOfBounds(v reflect.Value) (problems []error) {
-	for _, ft := range reflect.VisibleFields(v.Type()) {
-		bounds, ok := ft.Tag.Lookup(tagBetween)
-		if !ok {
-			continue
-		}
-		low, high, _ := strings.Cut(bounds, ",")
-		if err := checkBetween(ft.Tag.Get("envconfig"), v.FieldByIndex(ft.Index), low, high); err != nil {
-			problems = append(problems, err)
+// bounded applies the tags between, floor and ceiling to a whole number.
+func (f field) bounded(n int64) (int64, error) {
+	lowText, highText, hasBounds := strings.Cut(f.tag.Get(tagBetween), ",")
+	floor, ceiling := f.tag.Get(tagFloor), f.tag.Get(tagCeiling)
+	if hasBounds {
+		low, high := f.bound(lowText), f.bound(highText)
+		if n > high || n < low && floor != lowText {
+			return 0, errors.New(boundsText(f.isMillis(), low, high))
 		}
 	}
-	return problems
+	if floor != "" {
+		n = max(n, f.bound(floor))
+	}
+	if ceiling != "" {
+		n = min(n, f.bound(ceiling))
+	}
+	return n, nil
 }
 
-func checkBetween(name string, v reflect.Value, lowText, highText string) error {
-	low, high := bound(name, v, lowText), bound(name, v, highText)
-	switch {
-	case v.Type() == reflect.TypeFor[time.Duration]():
-		return MillisBetween(name, time.Duration(v.Int()), time.Duration(low), time.Duration(high))
-	case v.CanInt():
-		return Between(name, v.Int(), low, high)
-	case v.Float() < float64(low) || v.Float() > float64(high):
-		return &ValueError{Name: name, Value: strconv.FormatFloat(v.Float(), 'g', -1, 64), Allowed: fmt.Sprintf("a number between %d and %d", low, high)}
-	}
-	return nil
-}
-
-// clamp applies the tags floor and ceiling. Before validation it applies only the floors that equal the lower
-// bound of between, because their values would otherwise be rejected instead of raised.
-func clamp(spec any, validated bool) {
-	floors := new(Floors)
-	for ft, fv := range reflect.ValueOf(spec).Elem().Fields() {
-		if ft.IsExported() && ft.Type == reflect.TypeFor[Floors]() {
-			floors = fv.Addr().Interface().(*Floors)
-		}
-	}
-	for _, f := range fieldsOf(spec) {
-		low, _, _ := strings.Cut(f.tag.Get(tagBetween), ",")
-		if text, ok := f.tag.Lookup(tagFloor); ok && (validated || text == low) {
-			value := f.value.Int()
-			raise(floors, f.name, &value, bound(f.name, f.value, text), unitOf(f.value))
-			f.value.SetInt(value)
-		}
-		if text, ok := f.tag.Lookup(tagCeiling); ok && validated {
-			f.value.SetInt(min(f.value.Int(), bound(f.name, f.value, text)))
-		}
-	}
-}
-
-// bound converts a bound in a tag to the unit of its field. It may have underscores, as a Go literal.
-func bound(name string, v reflect.Value, text string) int64 {
+// bound reads a bound in a tag. It may have underscores, as a Go literal.
+func (f field) bound(text string) int64 {
 	n, err := strconv.ParseInt(text, 0, 64)
 	if err != nil { // a mistake in the program, which any start shows
-		panic(fmt.Sprintf("config: the bound %q of %s is not a whole number", text, name))
+		panic(fmt.Sprintf("config: the bound %q of %s is not a whole number", text, f.name))
 	}
-	return n * unitOf(v)
+	return n
 }
 
-func unitOf(v reflect.Value) int64 {
-	if v.Type() == reflect.TypeFor[time.Duration]() {
-		return int64(time.Millisecond)
+func boundsText(millis bool, low, high int64) string {
+	if millis {
+		return fmt.Sprintf("a number of milliseconds between %d and %d", low, high)
 	}
-	return 1
+	return fmt.Sprintf("a whole number between %d and %d", low, high)
+}
+
+// warnAdjusted logs a variable that a floor has raised or a ceiling has lowered.
+func (f field) warnAdjusted(ctx context.Context, log *slog.Logger) {
+	name, _ := f.source()
+	requested, err := strconv.ParseInt(strings.TrimSpace(os.Getenv(name)), 10, 64)
+	if err != nil {
+		return
+	}
+	effective, err := f.bounded(requested)
+	attrs := []slog.Attr{slog.String(logging.KeyVariable, name), slog.Int64(logging.KeyRequested, requested), slog.Int64(logging.KeyEffective, effective)}
+	switch {
+	case err != nil: // Load has reported it
+	case effective > requested:
+		log.LogAttrs(ctx, slog.LevelWarn, "value is below its floor and was raised", attrs...)
+	case effective < requested:
+		log.LogAttrs(ctx, slog.LevelWarn, "value is above its ceiling and was lowered", attrs...)
+	}
+}
+
+// Between is the tag between for a configuration that a program may also fill in by itself.
+func Between(name string, value, low, high int) error {
+	if value >= low && value <= high {
+		return nil
+	}
+	return &ValueError{Name: name, Value: strconv.Itoa(value), Allowed: boundsText(false, int64(low), int64(high))}
+}
+
+// MillisBetween is Between for a duration.
+func MillisBetween(name string, value, low, high time.Duration) error {
+	if value >= low && value <= high {
+		return nil
+	}
+	return &ValueError{Name: name, Value: strconv.FormatInt(value.Milliseconds(), 10), Allowed: boundsText(true, low.Milliseconds(), high.Milliseconds())}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 type Embedded struct {
-	Share float64 `envconfig:"BOUNDS_SHARE" default:"0.5" between:"0,1"`
+	Share int `envconfig:"BOUNDS_SHARE" default:"1" between:"0,1"`
 }
 
 type bounded struct {
@@ -21,12 +21,11 @@ type bounded struct {
 	Nested struct {
 		Wait time.Duration `envconfig:"BOUNDS_WAIT_MS" default:"50" between:"1,1000" floor:"10"`
 	}
-	Floors config.Floors
 }
 
 func TestTagsBoundValuesOnBothSides(t *testing.T) {
 	for name, c := range map[string]struct{ low, high, below, above, allowed string }{
-		"BOUNDS_SHARE":   {"0", "1", "-0.1", "1.1", "a number between 0 and 1"},
+		"BOUNDS_SHARE":   {"0", "1", "-1", "2", "a whole number between 0 and 1"},
 		"BOUNDS_COUNT":   {"-1", "10000", "-2", "10001", "a whole number between -1 and 10000"},
 		"BOUNDS_WAIT_MS": {"1", "1000", "0", "1001", "a number of milliseconds between 1 and 1000"},
 	} {
@@ -52,9 +51,10 @@ func TestTagsRaiseAndLowerValidValues(t *testing.T) {
 	require.Equal(t, 10*time.Millisecond, c.Nested.Wait)
 
 	log, lines := logtest.NewRecorder()
-	c.Floors.Warn(t.Context(), log)
+	config.WarnUnknown(t.Context(), log, nil, &c)
 	require.Equal(t, 1, strings.Count(lines.String(), "value is below its floor and was raised"))
 	require.Regexp(t, `BOUNDS_WAIT_MS\W+requested\W+9\W+effective\W+10\b`, lines.String())
+	require.Contains(t, lines.String(), `"value is above its ceiling and was lowered" variable=BOUNDS_COUNT requested=101 effective=100`)
 }
 
 func TestAFloorAtTheLowerBoundRaisesEverySmallerValue(t *testing.T) {

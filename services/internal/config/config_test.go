@@ -184,14 +184,16 @@ func TestShowShortensLongTexts(t *testing.T) {
 	require.Equal(t, `"-----BEGIN CERTIFICA"… (4028 bytes)`, attrs[0].Value.String())
 }
 
-func TestFindUnknownNamesTheNearestVariable(t *testing.T) {
+func TestAnUnknownVariableGetsTheNearestName(t *testing.T) {
 	t.Parallel()
-	got := config.FindUnknown([]string{
-		"QT_COUNTS=1", "QT_FLAG=true", "QT_DB=x", "QT_ELSEWHERE_ENTIRELY=1", "OTHER=1", "QT_MDOE=all",
-		"QT_PORT=tcp://10.0.0.1:6632", "QT_SERVICE_HOST=10.0.0.1", "QT_SERVICE_PORT_HTTP=6632", "QT_PORT_6632_TCP_ADDR=10.0.0.1",
-	}, "QT_", &sample{})
-	require.Equal(t, []config.Unknown{
-		{Name: "QT_COUNTS", Hint: "QT_COUNT"}, {Name: "QT_ELSEWHERE_ENTIRELY"}, {Name: "QT_MDOE", Hint: "QT_MODE"},
+	got := warnings(t, []string{
+		"QUEEN_COUNTS=1", "QUEEN_COUNT=1", "QUEEN_ELSEWHERE_ENTIRELY=1", "OTHER=1", "POP_WAIT_BACKOFF_THRESHOLD=3", "FILE_BUFFER_FLUSH_MS=10",
+		"QUEEN_PORT=tcp://10.0.0.1:6632", "QUEEN_SERVICE_HOST=10.0.0.1", "QUEEN_SERVICE_PORT_HTTP=6632", "QUEEN_PORT_6632_TCP_ADDR=10.0.0.1",
+	}, &struct {
+		Count int `envconfig:"QUEEN_COUNT"`
+	}{})
+	require.Equal(t, []string{
+		notRead + "FILE_BUFFER_FLUSH_MS", notRead + "POP_WAIT_BACKOFF_THRESHOLD", notRead + "QUEEN_COUNTS did_you_mean=QUEEN_COUNT", notRead + "QUEEN_ELSEWHERE_ENTIRELY",
 	}, got)
 }
 

@@ -18,7 +18,7 @@ const (
 	tagSecret  = "secret"  // "true": never printed
 	tagAllowed = "allowed" // comma separated values; blanks and case do not matter
 	tagWithout = "without" // variables that replace this one, comma separated; setting both is an error
-	// The bounds of a number are in the unit of its variable.
+	// The bounds of a whole number are in the unit of its variable.
 	tagBetween = "between" // "low,high": a value outside is an error
 	tagFloor   = "floor"   // a valid value below it is raised
 	tagCeiling = "ceiling" // a valid value above it is lowered
@@ -42,10 +42,7 @@ type field struct {
 // fieldsOf lists the leaves of the struct that spec points to. It descends into nested structs and
 // skips fields without a variable name.
 func fieldsOf(spec any) []field {
-	v := reflect.ValueOf(spec)
-	for v.Kind() == reflect.Pointer {
-		v = v.Elem()
-	}
+	v := reflect.ValueOf(spec).Elem()
 	var fields []field
 	for i := range v.NumField() {
 		ft, fv := v.Type().Field(i), v.Field(i)
@@ -55,7 +52,7 @@ func fieldsOf(spec any) []field {
 		name := ft.Tag.Get("envconfig")
 		if name == "" {
 			if fv.Kind() == reflect.Struct {
-				nested := fieldsOf(addressOf(fv))
+				nested := fieldsOf(fv.Addr().Interface())
 				override(nested, list(ft.Tag.Get(tagDefaults)))
 				fields = append(fields, nested...)
 			}
@@ -89,13 +86,6 @@ func override(fields []field, defaults []string) {
 			}
 		}
 	}
-}
-
-func addressOf(v reflect.Value) any {
-	if v.CanAddr() {
-		return v.Addr().Interface()
-	}
-	return v.Interface()
 }
 
 func list(s string) []string {
@@ -153,48 +143,35 @@ func (f field) conflict() error {
 	return fmt.Errorf("%s and %s are both set: only one of them is allowed", name, f.replacement())
 }
 
-// load decodes one field through envconfig, using a struct that holds only this field. envconfig
-// stops at its first error, and Load has to report all of them.
+// load sets the field to its variable, or else to its default. An invalid value leaves the default too, so that
+// validation does not report the same variable again.
 func (f field) load() error {
 	name, given := f.source()
-	key := name
 	if !given {
-		// A variable name cannot contain an equals sign, so envconfig sees this key as unset even
-		// if the real variable is present but blank.
-		key = name + "=unset"
+		return f.setDefault()
 	}
-	err := f.decode(key)
-	if err == nil {
-		return nil
-	}
-	raw := TrimCR(os.Getenv(name))
-	if f.secret {
-		raw = mask(os.Getenv(name))
-	}
-	problem := &ValueError{Name: name, Value: raw, Allowed: allowedText(err)}
-	if !given {
-		return fmt.Errorf("default of %w", problem)
-	}
-	// Fall back to the default, so that validation does not report the same variable again.
-	if err := f.decode(name + "=unset"); err != nil {
-		return fmt.Errorf("default of %w", problem)
-	}
-	return problem
-}
-
-func (f field) decode(key string) error {
-	tag := fmt.Sprintf("envconfig:%q default:%q", key, f.def)
-	shape := reflect.StructOf([]reflect.StructField{{
-		Name: "Value", Type: f.standIn(), Tag: reflect.StructTag(tag),
-	}})
-	holder := reflect.New(shape)
-	if err := envconfig.Process("", holder.Interface()); err != nil {
-		// ParseError does not unwrap, and its text is envconfig's own.
-		var pe *envconfig.ParseError
-		if errors.As(err, &pe) {
-			return pe.Err
-		}
+	// envconfig stops at its first error, and Load has to report all of them, so it gets a struct with only this field.
+	holder := reflect.New(reflect.StructOf([]reflect.StructField{{
+		Name: "Value", Type: reflect.TypeFor[field](), Tag: reflect.StructTag(fmt.Sprintf("envconfig:%q", name)),
+	}}))
+	holder.Elem().Field(0).Set(reflect.ValueOf(f))
+	var invalid *envconfig.ParseError
+	if err := envconfig.Process("", holder.Interface()); !errors.As(err, &invalid) {
 		return err
 	}
-	return f.assign(holder.Elem().Field(0))
+	shown := TrimCR(invalid.Value)
+	if f.secret {
+		shown = mask(invalid.Value)
+	}
+	return errors.Join(&ValueError{Name: name, Value: shown, Allowed: invalid.Err.Error()}, f.setDefault())
+}
+
+func (f field) setDefault() error {
+	if f.value.SetZero(); f.def == "" {
+		return nil
+	}
+	if err := f.Decode(f.def); err != nil {
+		return fmt.Errorf("default of %w", &ValueError{Name: f.name, Value: f.def, Allowed: err.Error()})
+	}
+	return nil
 }

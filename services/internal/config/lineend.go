@@ -31,13 +31,11 @@ func (f field) keptLineEnd() (variable, ending string) {
 	return "", ""
 }
 
-// warnLineEnds logs the secrets that end in a line break.
-func warnLineEnds(ctx context.Context, log *slog.Logger, specs []any) {
-	for _, f := range allFields(specs) {
-		if variable, ending := f.keptLineEnd(); variable != "" {
-			log.WarnContext(ctx, "secret ends in a line break, which is kept as a part of it",
-				slog.String(logging.KeyVariable, variable), slog.String(logging.KeyReason, ending))
-		}
+// warnLineEnd logs a secret that ends in a line break.
+func (f field) warnLineEnd(ctx context.Context, log *slog.Logger) {
+	if variable, ending := f.keptLineEnd(); variable != "" {
+		log.WarnContext(ctx, "secret ends in a line break, which is kept as a part of it",
+			slog.String(logging.KeyVariable, variable), slog.String(logging.KeyReason, ending))
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Validator is implemented by configuration structs whose fields have bounds
-// or depend on each other. Several problems are joined with errors.Join.
+// Validator is implemented by configuration structs whose fields have rules that tags cannot express.
+// Several problems are joined with errors.Join.
 type Validator interface{ Validate() error }
 
 // Resolver is implemented by configuration structs that derive some fields from others. Load calls
@@ -24,27 +24,21 @@ type Resolver interface{ Resolve() }
 // are trimmed and use the default if the variable is blank. A time.Duration is given in
 // milliseconds.
 //
-// A number outside `between:"low,high"` is an error. After validation, one below `floor:"…"` is raised
+// A whole number outside `between:"low,high"` is an error. Otherwise one below `floor:"…"` is raised
 // and one above `ceiling:"…"` is lowered. A floor that equals low raises every smaller number, so none is
-// an error. If a spec has an exported field of type Floors, Load records
-// there what it has raised.
+// an error. WarnUnknown logs these changes.
 func Load(specs ...any) error {
 	var problems []error
 	for _, f := range allFields(specs) {
 		problems = append(problems, split(errors.Join(f.load(), f.conflict()))...)
 	}
 	for _, spec := range specs {
-		clamp(spec, false)
-		resolve(reflect.ValueOf(spec))
+		visitStructs(reflect.ValueOf(spec), Resolver.Resolve)
 	}
 	for _, spec := range specs {
-		problems = append(problems, validate(reflect.ValueOf(spec))...)
+		visitStructs(reflect.ValueOf(spec), func(v Validator) { problems = append(problems, split(v.Validate())...) })
 	}
-	problems = append(problems, nearMisses(os.Environ(), specs)...)
-	if len(problems) == 0 {
-		for _, spec := range specs {
-			clamp(spec, true)
-		}
+	if problems = append(problems, nearMisses(os.Environ(), specs)...); len(problems) == 0 {
 		return nil
 	}
 	for i := range problems {
@@ -56,29 +50,11 @@ func Load(specs ...any) error {
 // Given reports whether a variable is set and not blank. A Resolver can tell a default from a choice with it.
 func Given(name string) bool { return strings.TrimSpace(os.Getenv(name)) != "" }
 
-// validate checks the bounds of a struct and of its nested structs, and calls their Validate.
-func validate(v reflect.Value) []error {
-	var problems []error
-	visitStructs(v, func(spec any) {
-		problems = append(problems, outOfBounds(reflect.ValueOf(spec).Elem())...)
-		if c, ok := spec.(Validator); ok {
-			problems = append(problems, split(c.Validate())...)
-		}
-	})
-	return problems
-}
-
-func resolve(v reflect.Value) {
-	visitStructs(v, func(spec any) {
-		if c, ok := spec.(Resolver); ok {
-			c.Resolve()
-		}
-	})
-}
-
-// visitStructs calls visit for a struct and for its nested structs.
-func visitStructs(v reflect.Value, visit func(spec any)) {
-	visit(v.Interface())
+// visitStructs calls visit for a struct and for its nested structs, if they implement T.
+func visitStructs[T any](v reflect.Value, visit func(T)) {
+	if spec, ok := v.Interface().(T); ok {
+		visit(spec)
+	}
 	v = reflect.Indirect(v)
 	for i := range v.NumField() {
 		ft, fv := v.Type().Field(i), v.Field(i)

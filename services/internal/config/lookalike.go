@@ -2,6 +2,7 @@ package config
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -44,7 +45,7 @@ func lookAlike(name string, known map[string]field) (instead string, ok bool) {
 	joined := strings.ReplaceAll(name, "_", "")
 	if prefix := databasePrefix.FindString(joined); prefix != "" {
 		for variable, spellings := range databaseSettings {
-			if contains(strings.Fields(spellings), joined[len(prefix):]) {
+			if slices.Contains(strings.Fields(spellings), joined[len(prefix):]) {
 				return variable, variable == "" || known[variable].name != ""
 			}
 		}

@@ -2,9 +2,7 @@ package config
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
-	"time"
 )
 
 // ValueError reports an invalid value of one variable.
@@ -39,25 +37,3 @@ func (e *Error) Error() string {
 
 // Unwrap gives errors.Is and errors.As access to the problems.
 func (e *Error) Unwrap() []error { return e.Problems }
-
-// Between checks that an integer variable is within the inclusive bounds.
-func Between[T ~int | ~int64](name string, value, low, high T) error {
-	if value >= low && value <= high {
-		return nil
-	}
-	return &ValueError{
-		Name: name, Value: strconv.FormatInt(int64(value), 10),
-		Allowed: fmt.Sprintf("a whole number between %d and %d", low, high),
-	}
-}
-
-// MillisBetween checks the bounds of a duration variable that is given in milliseconds.
-func MillisBetween(name string, value, low, high time.Duration) error {
-	if value >= low && value <= high {
-		return nil
-	}
-	return &ValueError{
-		Name: name, Value: strconv.FormatInt(value.Milliseconds(), 10),
-		Allowed: fmt.Sprintf("a number of milliseconds between %d and %d", low.Milliseconds(), high.Milliseconds()),
-	}
-}

@@ -13,12 +13,6 @@ import (
 	"github.com/hbollon/go-edlib"
 )
 
-// Unknown is a variable that is set but never read.
-type Unknown struct {
-	Name string
-	Hint string // name of the nearest known variable, or empty
-}
-
 // maxHintDistance is the largest edit distance at which a known name is suggested.
 const maxHintDistance = 3
 
@@ -49,41 +43,26 @@ func unread(environ []string, known map[string]field) map[string]string {
 	return values
 }
 
-// FindUnknown lists the variables of environ (os.Environ()) whose names begin
-// with prefix and that no spec reads.
-func FindUnknown(environ []string, prefix string, specs ...any) []Unknown {
-	known := knownVariables(specs)
-	var unknown []Unknown
-	for _, name := range slices.Sorted(maps.Keys(unread(environ, known))) {
-		if strings.HasPrefix(name, prefix) {
-			unknown = append(unknown, Unknown{Name: name, Hint: nearest(name, known, maxHintDistance)})
-		}
-	}
-	return unknown
-}
-
 const (
 	ownPrefix = "QUEEN_"
 	// testPrefix marks the variables of the test suites, which get no warning.
 	testPrefix = "QUEEN_TEST_"
 )
 
+// ownName matches the names that no other program uses.
+var ownName = regexp.MustCompile(`^(` + ownPrefix + `|POP_WAIT_|FILE_BUFFER_)`)
+
 // WarnUnknown warns about likely mistakes in environ: QUEEN_* variables that no spec reads, other
-// programs' names for our settings (DATABASE_URL, PGHOST), and secrets that end in a line break.
-// It never logs a value.
+// programs' names for our settings (DATABASE_URL, PGHOST), secrets that end in a line break, and numbers
+// beyond a floor or a ceiling. It logs no other value.
 func WarnUnknown(ctx context.Context, log *slog.Logger, environ []string, specs ...any) {
 	known := knownVariables(specs)
 	instead := map[string]string{}
-	for _, prefix := range []string{ownPrefix, "POP_WAIT_", "FILE_BUFFER_"} {
-		for _, u := range FindUnknown(environ, prefix, specs...) {
-			if !strings.HasPrefix(u.Name, testPrefix) {
-				instead[u.Name] = u.Hint
-			}
-		}
-	}
 	for name, value := range unread(environ, known) {
 		if variable, ok := lookAlike(name, known); ok && TrimCR(value) != "" {
 			instead[name] = variable
+		} else if ownName.MatchString(name) && !strings.HasPrefix(name, testPrefix) {
+			instead[name] = nearest(name, known, maxHintDistance)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(instead)) {
@@ -97,7 +76,10 @@ func WarnUnknown(ctx context.Context, log *slog.Logger, environ []string, specs 
 		}
 		log.LogAttrs(ctx, slog.LevelWarn, "environment variable is not read", attrs...)
 	}
-	warnLineEnds(ctx, log, specs)
+	for _, f := range allFields(specs) {
+		f.warnLineEnd(ctx, log)
+		f.warnAdjusted(ctx, log)
+	}
 }
 
 // isServiceLink recognises the variables that Kubernetes injects for each Service in the namespace,

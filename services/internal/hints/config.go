@@ -18,7 +18,7 @@ type Config struct {
 	// including that of this process.
 	Peers string `envconfig:"QUEEN_MESH_PEERS" alias:"QUEEN_UDP_PEERS"`
 	// Port is the local TCP and UDP port, and the default port of peers.
-	Port     int    `envconfig:"QUEEN_MESH_PORT" alias:"QUEEN_UDP_NOTIFY_PORT" default:"6633"`
+	Port     int    `envconfig:"QUEEN_MESH_PORT" alias:"QUEEN_UDP_NOTIFY_PORT" default:"6633" between:"1,65535"`
 	BindAddr string `envconfig:"QUEEN_MESH_BIND_ADDR" alias:"QUEEN_BIND_ADDR" default:"0.0.0.0"`
 	// AdvertiseHost (host or host:port) is the address that peers use to reach this process. Set it
 	// if that differs from the bind address and the host name's address.
@@ -27,20 +27,16 @@ type Config struct {
 	Secret config.Secret `envconfig:"QUEEN_SYNC_SECRET"`
 	// Heartbeat is the interval between probes of a peer. DeadThreshold is roughly how long a peer
 	// may be silent before it is considered dead.
-	Heartbeat     time.Duration `envconfig:"QUEEN_SYNC_HEARTBEAT_MS" default:"1000"`
-	DeadThreshold time.Duration `envconfig:"QUEEN_SYNC_DEAD_THRESHOLD_MS" default:"5000"`
+	Heartbeat     time.Duration `envconfig:"QUEEN_SYNC_HEARTBEAT_MS" default:"1000" between:"10,60_000"`
+	DeadThreshold time.Duration `envconfig:"QUEEN_SYNC_DEAD_THRESHOLD_MS" default:"5000" between:"10,3_600_000"`
 }
 
 // On reports whether the mesh is enabled and has peers.
 func (c Config) On() bool { return c.Enabled && len(c.peers()) > 0 }
 
-// Validate checks the bounds, and that a mesh has a secret.
+// Validate checks the addresses, and that a mesh has a secret.
 func (c Config) Validate() error {
-	problems := []error{
-		config.Between("QUEEN_MESH_PORT", c.Port, 1, maxPort),
-		config.MillisBetween("QUEEN_SYNC_HEARTBEAT_MS", c.Heartbeat, 10*time.Millisecond, time.Minute),
-		config.MillisBetween("QUEEN_SYNC_DEAD_THRESHOLD_MS", c.DeadThreshold, 10*time.Millisecond, time.Hour),
-	}
+	var problems []error
 	if c.On() && strings.TrimSpace(c.Secret.Reveal()) == "" {
 		problems = append(problems, errors.New("QUEEN_MESH_PEERS needs QUEEN_SYNC_SECRET: give all brokers and sweepers the same output of "+
 			"`openssl rand -hex 32`, or set QUEEN_SYNC_ENABLED=false to run without a mesh"))

@@ -5,8 +5,6 @@ import (
 	"log/slog"
 	"math"
 	"time"
-
-	"github.com/queenmq/queen/services/internal/config"
 )
 
 const (
@@ -14,18 +12,12 @@ const (
 	EveryDefault = 10 * time.Second
 	// EveryFloor is the minimum interval. Smaller values are raised to it.
 	EveryFloor = time.Second
-	everyMax   = 24 * time.Hour
 )
 
 // Config sets how often the statistics line is logged.
 type Config struct {
 	// Every is the time between two lines, at least EveryFloor.
-	Every time.Duration `envconfig:"QUEEN_LOG_RATES_MS" default:"10000"`
-}
-
-// Validate checks the upper bound. An interval below EveryFloor is valid and is raised.
-func (c Config) Validate() error {
-	return config.MillisBetween("QUEEN_LOG_RATES_MS", c.Every, 0, everyMax)
+	Every time.Duration `envconfig:"QUEEN_LOG_RATES_MS" default:"10000" between:"0,86_400_000" floor:"1000"`
 }
 
 // Sample holds the values of all sources at one instant. The key of each total must be unique.

@@ -117,10 +117,3 @@ func TestRatesDoNotVanishInRounding(t *testing.T) {
 	require.Equal(t, 0.0, rates.PerSecond(0, time.Hour))
 	require.Equal(t, 33.34, rates.PerSecond(100, 3*time.Second))
 }
-
-func TestBounds(t *testing.T) {
-	t.Parallel()
-	require.NoError(t, rates.Config{}.Validate())
-	require.NoError(t, rates.Config{Every: 24 * time.Hour}.Validate())
-	require.ErrorContains(t, rates.Config{Every: 24*time.Hour + time.Millisecond}.Validate(), "QUEEN_LOG_RATES_MS")
-}

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"errors"
 	"time"
 
 	"github.com/google/uuid"
@@ -18,21 +17,13 @@ type Process struct {
 	// BindAddr is the host of the operations listener, unless its own address has one. The default is loopback.
 	BindAddr   string `envconfig:"QUEEN_BIND_ADDR"`
 	Sites      crosssite.Config
-	BootDBWait time.Duration `envconfig:"QUEEN_BOOT_DB_WAIT_MS" default:"60000"`
+	BootDBWait time.Duration `envconfig:"QUEEN_BOOT_DB_WAIT_MS" default:"60000" between:"0,86_400_000"`
 	// ShutdownTimeout limits the time from the stop signal to process exit.
-	ShutdownTimeout time.Duration `envconfig:"QUEEN_SHUTDOWN_TIMEOUT_MS" default:"25000"`
+	ShutdownTimeout time.Duration `envconfig:"QUEEN_SHUTDOWN_TIMEOUT_MS" default:"25000" between:"1,86_400_000"`
 }
 
-const maxWait = 24 * time.Hour
-
-// Validate checks the address and the bounds of the timeouts.
-func (p Process) Validate() error {
-	return errors.Join(
-		config.CheckBindAddr(p.BindAddr),
-		config.MillisBetween("QUEEN_BOOT_DB_WAIT_MS", p.BootDBWait, 0, maxWait),
-		config.MillisBetween("QUEEN_SHUTDOWN_TIMEOUT_MS", p.ShutdownTimeout, time.Millisecond, maxWait),
-	)
-}
+// Validate checks the address.
+func (p Process) Validate() error { return config.CheckBindAddr(p.BindAddr) }
 
 // idDigits is the length of a random instance id, enough to distinguish replicas.
 const idDigits = 8

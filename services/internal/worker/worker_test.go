@@ -197,18 +197,8 @@ func TestOnceNeedsServerAndSchema(t *testing.T) {
 	}
 }
 
-func TestProcessBoundsAndName(t *testing.T) {
+func TestAProcessWithoutANameGetsOne(t *testing.T) {
 	t.Parallel()
-	day := 24 * time.Hour
-	require.NoError(t, worker.Process{BootDBWait: 0, ShutdownTimeout: time.Millisecond}.Validate())
-	require.NoError(t, worker.Process{BootDBWait: day, ShutdownTimeout: day}.Validate())
-	for want, p := range map[string]worker.Process{
-		"QUEEN_BOOT_DB_WAIT_MS=": {BootDBWait: day + time.Millisecond, ShutdownTimeout: day},
-		"QUEEN_SHUTDOWN_TIMEOUT_MS=\"0\": a number of milliseconds between 1 and 86400000": {},
-		"QUEEN_SHUTDOWN_TIMEOUT_MS=": {ShutdownTimeout: day + time.Millisecond},
-	} {
-		require.ErrorContains(t, p.Validate(), want)
-	}
 	named, anonymous := worker.Process{ServerID: "a"}, worker.Process{}
 	named.Identify()
 	anonymous.Identify()

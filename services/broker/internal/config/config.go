@@ -183,7 +183,6 @@ func Load() (*Config, error) {
 		c.Server.ServerID = "queen-" + uuid.NewString()[:8]
 	}
 	c.Postgres.ApplicationName = "queen-broker"
-	c.Metrics.Flush, c.Rates.Every = max(c.Metrics.Flush, collector.FlushFloor), max(c.Rates.Every, rates.EveryFloor)
 	c.Admission.Slots = limits.SlotsFor(c.Postgres.PoolSize)
 	c.KV.Horizon = c.Timers.Horizon()
 	return c, nil

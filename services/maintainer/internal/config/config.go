@@ -30,8 +30,6 @@ type Config struct {
 	Logging   logging.Config
 	Rates     rates.Config
 	Telemetry telemetry.Settings
-
-	Floors env.Floors // the values that Load has raised
 }
 
 // Jobs configures the background loops.
@@ -49,8 +47,6 @@ func Load() (*Config, error) {
 	}
 	c.Process.Identify()
 	c.Postgres.ApplicationName = "queen-maintainer"
-	c.Floors.Wait("METRICS_FLUSH_MS", &c.Jobs.Metrics.Flush, collector.FlushFloor)
-	c.Floors.Wait("QUEEN_LOG_RATES_MS", &c.Rates.Every, rates.EveryFloor)
 	return c, nil
 }
 
@@ -71,7 +67,6 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 // Warn logs settings that are probably mistakes.
 func (c *Config) Warn(ctx context.Context, log *slog.Logger) {
 	c.Postgres.WarnTrust(ctx, log)
-	c.Floors.Warn(ctx, log)
 	if c.Jobs.Retention.Parallelism != 1 {
 		log.WarnContext(ctx, "this variable is ignored: retention runs one step at a time",
 			slog.String(logging.KeyVariable, "RETENTION_PARALLELISM"))

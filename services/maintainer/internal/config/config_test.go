@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/collector"
@@ -53,7 +52,7 @@ func TestDefaults(t *testing.T) {
 		Rates:     rates.Config{Every: rates.EveryDefault},
 		Telemetry: telemetry.Settings{Sampler: "parentbased_always_on", Ratio: 1},
 	}
-	require.Empty(t, cmp.Diff(want, got, cmpopts.IgnoreFields(config.Config{}, "Floors")))
+	require.Empty(t, cmp.Diff(want, got))
 }
 
 func TestEveryVariableIsRead(t *testing.T) {

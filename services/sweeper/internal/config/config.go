@@ -38,8 +38,6 @@ type Config struct {
 	Logging    logging.Config
 	Rates      rates.Config
 	Telemetry  telemetry.Settings
-
-	Floors env.Floors // the values that Load has raised
 }
 
 // Sweeper holds the settings specific to this service.
@@ -60,8 +58,6 @@ func Load() (*Config, error) {
 	}
 	c.Process.Identify()
 	c.Postgres.ApplicationName = "queen-sweeper"
-	c.Floors.Wait("METRICS_FLUSH_MS", &c.Metrics.Flush, collector.FlushFloor)
-	c.Floors.Wait("QUEEN_LOG_RATES_MS", &c.Rates.Every, rates.EveryFloor)
 	return c, nil
 }
 
@@ -97,7 +93,6 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 // Warn logs settings that are probably mistakes.
 func (c *Config) Warn(ctx context.Context, log *slog.Logger) {
 	c.Postgres.WarnTrust(ctx, log)
-	c.Floors.Warn(ctx, log)
 	if lease, statement := c.Sweeper.Timers.Lease, time.Duration(c.Postgres.StatementTimeout)*time.Millisecond; lease < statement {
 		// This is only a warning: a fire locks its rows and checks the lease first, so no timer is
 		// lost or duplicated.

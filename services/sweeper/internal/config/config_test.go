@@ -7,11 +7,9 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/collector"
-	env "github.com/queenmq/queen/services/internal/config"
 	"github.com/queenmq/queen/services/internal/hints"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/opsserver"
@@ -60,7 +58,7 @@ func TestDefaults(t *testing.T) {
 		Rates:     rates.Config{Every: rates.EveryDefault},
 		Telemetry: telemetry.Settings{Sampler: "parentbased_always_on", Ratio: 1},
 	}
-	require.Empty(t, cmp.Diff(want, got, cmpopts.IgnoreUnexported(env.Floors{})))
+	require.Empty(t, cmp.Diff(want, got))
 }
 
 // setting describes a numeric variable with its bounds and a sample value. Durations are in
