@@ -44,14 +44,16 @@ func (l Loop) Run(ctx context.Context) error {
 // Backoff returns the delay before the next attempt after the given number of earlier failures. It
 // doubles from low up to high, with jitter.
 func Backoff(failures int, low, high time.Duration) time.Duration {
+	return jitter(Doubled(failures, low, high))
+}
+
+// Doubled doubles low n times, up to high.
+func Doubled(n int, low, high time.Duration) time.Duration {
 	d := low
-	for range failures {
-		if d >= high {
-			break
-		}
+	for ; n > 0 && d < high; n-- {
 		d *= 2
 	}
-	return jitter(min(d, high))
+	return min(d, high)
 }
 
 // jitter varies d by ±10 %, so that replicas do not run in lockstep.

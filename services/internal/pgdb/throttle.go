@@ -3,9 +3,10 @@ package pgdb
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/queenmq/queen/services/internal/lifecycle"
 )
 
 const (
@@ -17,8 +18,8 @@ const (
 	// Backoff bounds for connecting to a server that rejects connections. Each attempt makes the
 	// server fork a process, and without backoff a loaded broker would make hundreds of attempts a
 	// second.
-	firstRejectionPause = 20 * time.Millisecond
-	lastRejectionPause  = time.Second
+	firstRejectionPause = 15 * time.Millisecond
+	lastRejectionPause  = 750 * time.Millisecond
 
 	// sharePause is the interval of polling for an idle connection while the server rejects new
 	// ones. pgxpool only waits when it is at its maximum size.
@@ -48,10 +49,10 @@ var errBackoff = errors.New("backing off after the server rejected a connection"
 // rejection it allows one attempt at a time, with jittered exponential backoff, until one succeeds.
 // In between, callers get the last rejection as their error. It is safe for concurrent use.
 type connectBackoff struct {
-	mu    sync.Mutex // protects last, pause and next
-	last  error      // nil while the server accepts connections
-	pause time.Duration
-	next  time.Time // when the next connection may be tried
+	mu       sync.Mutex // protects the fields below
+	last     error      // nil while the server accepts connections
+	failures int
+	next     time.Time // when the next connection may be tried
 }
 
 // admit returns nil if the caller may try to connect now, and the last rejection otherwise.
@@ -64,15 +65,14 @@ func (r *connectBackoff) admit(now time.Time) error {
 	if now.Before(r.next) {
 		return fmt.Errorf("%w: %w", errBackoff, r.last)
 	}
-	r.wait(now, min(2*r.pause, lastRejectionPause))
+	r.wait(now)
 	return nil
 }
 
-// wait starts a backoff of between pause/2 and pause. The jitter keeps processes that were rejected
-// together from retrying together.
-func (r *connectBackoff) wait(now time.Time, pause time.Duration) {
-	r.pause = pause
-	r.next = now.Add(pause/2 + rand.N(pause/2))
+// wait starts the next backoff. The caller holds r.mu.
+func (r *connectBackoff) wait(now time.Time) {
+	r.next = now.Add(lifecycle.Backoff(r.failures, firstRejectionPause, lastRejectionPause))
+	r.failures++
 }
 
 // record starts the backoff after a failed attempt. Concurrent failures share one backoff.
@@ -83,8 +83,8 @@ func (r *connectBackoff) record(err error, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.last == nil {
-		r.last = err
-		r.wait(now, firstRejectionPause)
+		r.last, r.failures = err, 0
+		r.wait(now)
 	}
 }
 

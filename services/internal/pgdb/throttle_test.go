@@ -38,7 +38,7 @@ func TestRejectedConnectionsBackOff(t *testing.T) {
 	r.record(full, now.Add(firstRejectionPause/4)) // a concurrent attempt
 	require.ErrorIs(t, r.admit(now), full)
 	require.ErrorIs(t, r.admit(now.Add(firstRejectionPause/2-1)), full)
-	now = now.Add(firstRejectionPause)
+	now = now.Add(firstRejectionPause * 11 / 10)
 	require.NoError(t, r.admit(now))
 	require.ErrorIs(t, r.admit(now), full, "one at a time")
 
@@ -47,14 +47,13 @@ func TestRejectedConnectionsBackOff(t *testing.T) {
 	for pause := 2 * firstRejectionPause; pause < 4*lastRejectionPause; pause *= 2 {
 		now = r.next
 		require.NoError(t, r.admit(now))
-		require.GreaterOrEqual(t, r.next.Sub(now), min(pause, lastRejectionPause)/2)
-		require.LessOrEqual(t, r.next.Sub(now), lastRejectionPause)
+		require.InEpsilon(t, min(2*pause, lastRejectionPause), r.next.Sub(now), 0.11)
 	}
 
 	r.reset()
 	require.NoError(t, r.admit(now))
 	r.record(full, now)
-	require.NoError(t, r.admit(now.Add(firstRejectionPause)), "the backoff restarts at its minimum")
+	require.NoError(t, r.admit(now.Add(firstRejectionPause*11/10)), "the backoff restarts at its minimum")
 }
 
 // openLimited opens a pool for a role with a connection limit, and counts its dials. allow changes

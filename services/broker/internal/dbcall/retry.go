@@ -3,9 +3,9 @@ package dbcall
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
+	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
@@ -13,8 +13,8 @@ import (
 
 // Bounds of the pause between two attempts.
 const (
-	FirstPause = 5 * time.Millisecond
-	LastPause  = 500 * time.Millisecond
+	FirstPause = 4 * time.Millisecond
+	LastPause  = 400 * time.Millisecond
 )
 
 // Definite reports whether a failed call is safe to retry and may then succeed, because its
@@ -95,28 +95,8 @@ func (s *RetrySeries) guard(deadline time.Time, op func(context.Context) error) 
 // that collided do not collide again. Pause returns false if ctx ends, or at once if the wait would
 // outlast the deadline.
 func Pause(ctx context.Context, attempt int, deadline time.Time) bool {
-	d := pause(attempt)
-	if time.Until(deadline) <= d {
-		return false
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// pause returns a random duration between half and all of a backoff that doubles from FirstPause to
-// LastPause.
-func pause(attempt int) time.Duration {
-	d := LastPause
-	if attempt < 7 { // 5 ms << 7 exceeds LastPause
-		d = min(FirstPause<<attempt, LastPause)
-	}
-	return d/2 + rand.N(d/2)
+	d := lifecycle.Backoff(attempt, FirstPause, LastPause)
+	return d < time.Until(deadline) && lifecycle.Sleep(ctx, d)
 }
 
 // Halved calls run for each half of a batch if the database has rejected it, and reports whether it did. Repeated

@@ -119,8 +119,7 @@ func TestPausesGrowToTheirBound(t *testing.T) {
 			start := time.Now()
 			require.True(t, dbcall.Pause(t.Context(), attempt, never))
 			want := min(dbcall.FirstPause<<min(attempt, 20), dbcall.LastPause)
-			require.GreaterOrEqual(t, time.Since(start), want/2)
-			require.LessOrEqual(t, time.Since(start), want)
+			require.InEpsilon(t, want, time.Since(start), 0.11)
 		}
 	})
 }

@@ -247,7 +247,7 @@ func TestABundleNoticesAnOutageOnceForAllItsPartitions(t *testing.T) {
 			require.ErrorIs(t, p.Messages[0].Err, context.DeadlineExceeded)
 			require.True(t, p.Messages[0].Unsure())
 		}
-		require.InDelta(t, commit+r.db.silent, time.Since(began), float64(dbcall.FirstPause))
+		require.InDelta(t, commit+r.db.silent, time.Since(began), 1.1*float64(dbcall.FirstPause))
 	})
 }
 

@@ -88,7 +88,7 @@ func TestAbortsAreRetriedUntilTheDeadline(t *testing.T) {
 				require.ErrorIs(t, failure, produce.ErrUnavailable)
 				require.Equal(t, []string{"failed", "failed", "failed"}, statuses(rs))
 				require.NotEmpty(t, rs[2].Detail, "a repeated id shares the cause")
-				require.InDelta(t, brokertest.Defaults(config.Engine{}).PushDeadline, time.Since(start), float64(dbcall.LastPause))
+				require.InDelta(t, brokertest.Defaults(config.Engine{}).PushDeadline, time.Since(start), 1.1*float64(dbcall.LastPause))
 				require.Greater(t, len(b.store.calls), 20)
 				require.NotContains(t, rs[0].Error, "SQLSTATE")
 				require.Empty(t, b.woken)

@@ -21,6 +21,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
@@ -320,7 +321,7 @@ func (g *schedule) next() time.Time {
 	if g.began.IsZero() {
 		return time.Time{}
 	}
-	return g.began.Add(doubled(g.every, g.most, g.doublings))
+	return g.began.Add(lifecycle.Doubled(g.doublings, g.every, max(g.most, g.every)))
 }
 
 // start records a run that begins now. Each idle run doubles the interval.
@@ -331,14 +332,4 @@ func (g *schedule) start(now time.Time, idle bool) {
 	} else {
 		g.doublings = 0
 	}
-}
-
-// doubled doubles an interval repeatedly, up to most. An interval that already exceeds most is
-// unchanged.
-func doubled(every, most time.Duration, doublings int) time.Duration {
-	d := every
-	for ; doublings > 0 && d < most; doublings-- {
-		d = min(2*d, most)
-	}
-	return d
 }

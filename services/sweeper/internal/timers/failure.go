@@ -38,11 +38,7 @@ var notPacked = unclaimReason{text: "released because an earlier timer failed, o
 // backoff returns the delay after a number of permanent failures. r, in [0, 1), selects a point
 // between least and a bound that doubles with each failure, up to most.
 func backoff(least, most time.Duration, failures int, r float64) time.Duration {
-	bound := least
-	for ; failures > 0 && bound < most; failures-- {
-		bound = min(2*bound, most)
-	}
-	return least + time.Duration(r*float64(bound-least))
+	return least + time.Duration(r*float64(lifecycle.Doubled(failures, least, most)-least))
 }
 
 // unclaim releases timers without using an attempt.
