@@ -136,7 +136,7 @@ func (c *Core) buildPops() {
 	c.Pops = deliver.New(cfg.Flow, deliver.Deps{
 		Store: deliver.DB{Store: c.Store, Pool: c.DB.DB}, Reader: c.Reader, Keys: c.Keys, Admission: c.Admission, Hub: c.Hub, Rounds: c.Rounds, Calls: c.Calls,
 		Partitions: c.Partitions, Settings: c.Settings, HotList: c.HotList, Registry: c.Registry, DeadLetters: settle.NewFiler(c.Store, c.Reader, c.Logger),
-		Forwarder: c.Forwarder, Packer: c.Packer, Acks: c.Rounds, Announcer: c.Announcer,
+		Forwarder: c.Forwarder, Packer: c.Packer, Announcer: c.Announcer,
 		Replies: deliver.NewBufferPool(limits.NewBudget(cfg.ResponseBytes())), Decoding: limits.NewBudget(cfg.SegmentBytes()),
 		IDs: c.IDs, Counters: c.Counters, Consumers: deliver.NewConsumers(c.Store), Maintenance: c.Modes.PopMaintenance, Suspensions: c.Suspensions,
 		Meter: c.Meter("pop"), Logger: c.Logger,

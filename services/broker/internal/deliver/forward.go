@@ -6,8 +6,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 	"github.com/queenmq/queen/services/broker/internal/round"
@@ -144,7 +142,7 @@ func (p *popState) acknowledge(ctx context.Context, claimed []store.Popped) (ack
 		c := &claimed[i]
 		rows[i] = store.AckRow{PartitionID: c.PartitionID, Group: p.req.Query.Group, Worker: p.worker, End: batchEnd(c), Count: c.Messages()}
 	}
-	results, err := p.Acks.Ack(ctx, rows)
+	results, err := p.Rounds.Ack(ctx, rows)
 	for i, r := range results {
 		if r.State == round.Committed {
 			c := claimed[i]
@@ -204,11 +202,6 @@ type unusedLease struct {
 }
 
 type leaseWaiter = dbcall.Waiter[unusedLease, struct{}]
-
-// Announcer is notified when a pop ends its own lease.
-type Announcer interface {
-	Released(tenant, partition uuid.UUID, group, lease, queue, name string, full bool)
-}
 
 // handBack ends the lease on the claimed partitions, without counting a delivery. It undoes the autoAck of a round.
 func (p *popState) handBack(ctx context.Context, claimed []store.Popped) {

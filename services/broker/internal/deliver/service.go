@@ -115,11 +115,10 @@ type Deps struct {
 	Calls   *dbcall.Recorder
 	// Rounds makes the claims of the pops that the hot list serves.
 	Rounds *round.Runner
-	// Forwarder sends claims to the preferred broker. If it is nil, Packer and Acks are not needed.
+	// Forwarder sends claims to the preferred broker. If it is nil, Packer is not needed.
 	Forwarder *peers.Forwarder
 	Packer    *segment.Packer
-	Acks      settle.Batches
-	Announcer Announcer
+	Announcer *signal.Announcer
 	// Registry remembers leased batches for their acks. It may be nil.
 	Registry Registry
 	// Replies lends the buffers of results. If it is nil, they are allocated.

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wakeup"
 )
@@ -23,11 +24,6 @@ const (
 	// maxReadWait bounds how long such a call waits for a slow database.
 	maxReadWait = time.Second
 )
-
-// SuspensionStore reads the suspended tenants.
-type SuspensionStore interface {
-	Suspensions(ctx context.Context, known string) (version string, tenants, erased []uuid.UUID, err error)
-}
 
 // Suspended is the suspended tenants at one time. It is never modified.
 type Suspended struct {
@@ -52,7 +48,7 @@ func setOf(tenants []uuid.UUID) map[uuid.UUID]bool {
 
 // Suspensions follows the suspended tenants. Check, Known and WhileActive treat a nil Suspensions as one without any.
 type Suspensions struct {
-	store     SuspensionStore
+	store     *store.Store
 	log       *slog.Logger
 	listeners []func(was, is *Suspended)
 	set       atomic.Pointer[Suspended]
@@ -62,7 +58,7 @@ type Suspensions struct {
 }
 
 // NewSuspensions returns Suspensions in which no tenant is suspended.
-func NewSuspensions(db SuspensionStore, log *slog.Logger) *Suspensions {
+func NewSuspensions(db *store.Store, log *slog.Logger) *Suspensions {
 	w := &Suspensions{store: db, log: log, poll: wakeup.NewPoll()}
 	w.set.Store(&Suspended{})
 	return w
