@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/queenmq/queen/services/internal/config"
 	"github.com/queenmq/queen/services/internal/envelope"
@@ -180,13 +180,17 @@ func (c Config) plainHost() error {
 	return &config.ValueError{Name: "PG_HOST", Value: "<hidden>", Allowed: "a host name, an address or the folder of a socket, and no connection string (that is PG_URL),"}
 }
 
-// connConfig builds pgx's configuration. Of libpq's variables, only those in Libpq have an
+// poolConfig builds pgx's configuration. Of libpq's variables, only those in Libpq have an
 // effect.
-func (c Config) connConfig() (*pgx.ConnConfig, error) {
-	cc, err := c.serverConfig()
+func (c Config) poolConfig() (*pgxpool.Config, error) {
+	pc, err := c.urlConfig()
+	if err == nil && c.PasswordFile != "" {
+		pc.ConnConfig.Password, err = c.filePassword()
+	}
 	if err != nil {
 		return nil, err
 	}
+	cc := pc.ConnConfig
 	cc.RuntimeParams = map[string]string{paramApplication: cmp.Or(cc.RuntimeParams[paramApplication], c.ApplicationName, applicationDefault)}
 	dialer := &net.Dialer{KeepAliveConfig: net.KeepAliveConfig{
 		Enable: true, Idle: keepaliveIdle, Interval: keepaliveInterval, Count: keepaliveCount,
@@ -196,14 +200,5 @@ func (c Config) connConfig() (*pgx.ConnConfig, error) {
 		return socket.Direct(conn), err
 	}
 	cc.OnNotice = noteCancelledWait
-	return cc, nil
-}
-
-// serverConfig returns the address, credentials and TLS settings.
-func (c Config) serverConfig() (*pgx.ConnConfig, error) {
-	cc, err := c.urlConfig()
-	if err == nil && c.PasswordFile != "" {
-		cc.Password, err = c.filePassword()
-	}
-	return cc, err
+	return pc, nil
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/config"
@@ -118,4 +119,13 @@ func TestUntilShortensTheAcquireTimeoutDownToTheConnectTimeout(t *testing.T) {
 	limit, cause = db.timeout(Until(t.Context(), time.Now().Add(2*time.Hour)))
 	require.Equal(t, time.Hour, limit)
 	require.ErrorIs(t, cause, db.errAcquire)
+}
+
+// connConfig returns the part of poolConfig that describes a connection.
+func (c Config) connConfig() (*pgx.ConnConfig, error) {
+	pc, err := c.poolConfig()
+	if err != nil {
+		return nil, err
+	}
+	return pc.ConnConfig, nil
 }

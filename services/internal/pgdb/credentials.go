@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgpassfile"
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/queenmq/queen/services/internal/config"
 )
@@ -32,14 +32,15 @@ func (c Config) loadCredentials(cfg *pgconn.Config) error {
 	if !c.readsFiles() {
 		return nil
 	}
-	var now *pgx.ConnConfig
+	var pc *pgxpool.Config
 	err := c.readURL()
 	if err == nil {
-		now, err = c.connConfig()
+		pc, err = c.poolConfig()
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errCredentials, err)
 	}
+	now := pc.ConnConfig
 	// The driver keeps a part of the TLS settings in private fields, so the configuration is replaced
 	// as a whole, apart from what an Option may have set.
 	now.DialFunc, now.LookupFunc, now.AfterConnect, now.RuntimeParams = cfg.DialFunc, cfg.LookupFunc, cfg.AfterConnect, cfg.RuntimeParams

@@ -51,21 +51,16 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 		return nil, err
 	}
 	cfg.Resolve()
-	cc, err := cfg.connConfig()
+	pc, err := cfg.poolConfig()
 	if err != nil {
 		return nil, fmt.Errorf("prepare connection settings: %w", err)
 	}
-	pc, err := blankPoolConfig()
-	if err != nil {
-		return nil, fmt.Errorf("prepare pool settings: %w", err)
-	}
-	pc.ConnConfig = cc
 	pc.MaxConns = int32(cfg.PoolSize)
 	pc.MaxConnLifetime = 0 // release enforces the lifetime
 	pc.PingTimeout = pingTimeout
 	limit, _ := cfg.limits()
 	db := &DB{
-		cfg: cfg, conn: cc, backoff: &connectBackoff{},
+		cfg: cfg, conn: pc.ConnConfig, backoff: &connectBackoff{},
 		errStatement: fmt.Errorf("statement deadline of %s: %w", limit, context.DeadlineExceeded),
 		errAcquire:   fmt.Errorf("no connection within %s: %w", cfg.acquireTimeout(), context.DeadlineExceeded),
 		errLate:      fmt.Errorf("no connection before the deadline: %w", context.DeadlineExceeded),

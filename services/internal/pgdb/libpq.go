@@ -24,19 +24,13 @@ func neutralBeside(given map[string]string) map[string]string {
 	return missing
 }
 
-// blankPoolConfig returns pgx's defaults for the caller to fill in. pgx only accepts a
-// configuration that its parser created.
-func blankPoolConfig() (*pgxpool.Config, error) {
-	return parseAlone(pgxpool.ParseConfig, "postgres://localhost?sslmode=disable&"+encodeParams(neutral))
-}
-
 // environmentMu protects libpq's environment variables while they are unset, so that one call does
 // not restore them while another is parsing.
 var environmentMu sync.Mutex
 
-// parseAlone calls a pgx parser with libpq's variables unset. The parsers always read the
-// environment and fail on invalid values there, and a connection string cannot override PGSERVICE.
-func parseAlone[T any](parse func(string) (T, error), text string) (T, error) {
+// parseAlone calls the parser of pgx with libpq's variables unset. It always reads the
+// environment and fails on invalid values there, and a connection string cannot override PGSERVICE.
+func parseAlone(text string) (*pgxpool.Config, error) {
 	environmentMu.Lock()
 	defer environmentMu.Unlock()
 	for _, entry := range os.Environ() {
@@ -47,5 +41,5 @@ func parseAlone[T any](parse func(string) (T, error), text string) (T, error) {
 			defer func() { _ = os.Setenv(name, value) }()
 		}
 	}
-	return parse(text)
+	return pgxpool.ParseConfig(text)
 }

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/queenmq/queen/services/internal/config"
 )
@@ -22,7 +22,7 @@ const (
 
 // urlConfig returns the configuration for all hosts of the URL. pgx interprets sslmode, and
 // configured root certificates replace the system's.
-func (c Config) urlConfig() (*pgx.ConnConfig, error) {
+func (c Config) urlConfig() (*pgxpool.Config, error) {
 	t, err := c.parseURL()
 	if err != nil {
 		return nil, err
@@ -32,11 +32,8 @@ func (c Config) urlConfig() (*pgx.ConnConfig, error) {
 	if err := errors.Join(rootsErr, ownErr); err != nil {
 		return nil, err
 	}
-	configs := []*tls.Config{t.conn.TLSConfig}
-	for _, f := range t.conn.Fallbacks {
-		configs = append(configs, f.TLSConfig)
-	}
-	for _, tc := range configs {
+	for _, h := range hostsOf(&t.ConnConfig.Config) {
+		tc := h.TLSConfig
 		if tc == nil {
 			continue
 		}
@@ -48,7 +45,7 @@ func (c Config) urlConfig() (*pgx.ConnConfig, error) {
 			tc.Certificates = own
 		}
 	}
-	return t.conn, nil
+	return t.Config, nil
 }
 
 // roots parses the configured root certificates. Every PEM block must be a certificate, because

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/queenmq/queen/services/internal/config"
 )
@@ -49,7 +49,7 @@ const maxConnectTimeout = time.Minute
 
 // target is a parsed URL.
 type target struct {
-	conn  *pgx.ConnConfig
+	*pgxpool.Config
 	mode  string // sslmode
 	roots string // sslrootcert
 }
@@ -116,10 +116,11 @@ func (c Config) parseURL() (target, error) {
 	if strings.Contains(afterCredentials(text), "?") {
 		separator = "&"
 	}
-	conn, err := parseAlone(pgx.ParseConfig, text+separator+added)
+	pool, err := parseAlone(text + separator + added)
 	if err != nil {
 		return target{}, c.urlError(urlReason(err))
 	}
+	conn := pool.ConnConfig
 	if conn.ConnectTimeout < time.Second || conn.ConnectTimeout > maxConnectTimeout {
 		return target{}, urlError("only a connect_timeout between 1 and 60 seconds")
 	}
@@ -128,7 +129,7 @@ func (c Config) parseURL() (target, error) {
 			return target{}, err
 		}
 	}
-	return target{conn: conn, mode: mode, roots: params[paramRoots]}, nil
+	return target{Config: pool, mode: mode, roots: params[paramRoots]}, nil
 }
 
 // urlReason describes a parse error without the URL. pgx's own message includes the URL and may
@@ -255,32 +256,25 @@ func (c *Config) Resolve() {
 	if err != nil {
 		return
 	}
-	hosts := []string{t.conn.Host}
-	for _, f := range t.conn.Fallbacks {
-		hosts = append(hosts, f.Host)
+	var hosts []string
+	for _, h := range hostsOf(&t.ConnConfig.Config) {
+		hosts = append(hosts, h.Host)
 	}
-	c.Host, c.Port = strings.Join(hosts, ","), int(t.conn.Port)
-	c.User, c.Password, c.Database = t.conn.User, config.Secret(t.conn.Password), t.conn.Database
+	c.Host, c.Port = strings.Join(hosts, ","), int(t.ConnConfig.Port)
+	c.User, c.Password, c.Database = t.ConnConfig.User, config.Secret(t.ConnConfig.Password), t.ConnConfig.Database
 	c.UseSSL = t.mode != modeDisable
 	c.SSLVerify = c.UseSSL && t.mode != modeRequire
 }
 
 // Address returns the host:port list for use in messages.
 func (c Config) Address() string {
-	hosts := strings.Split(c.Host, ",")
-	ports := make([]int, len(hosts))
-	for i := range ports {
-		ports[i] = c.Port
+	t, err := c.parseURL()
+	if err != nil { // a file has changed since the start
+		return net.JoinHostPort(c.Host, strconv.Itoa(c.Port))
 	}
-	if c.URL != "" {
-		if t, err := c.parseURL(); err == nil && len(t.conn.Fallbacks) == len(hosts)-1 {
-			for i, f := range t.conn.Fallbacks {
-				ports[i+1] = int(f.Port)
-			}
-		}
-	}
-	for i, host := range hosts {
-		hosts[i] = net.JoinHostPort(host, strconv.Itoa(ports[i]))
+	var hosts []string
+	for _, h := range hostsOf(&t.ConnConfig.Config) {
+		hosts = append(hosts, net.JoinHostPort(h.Host, strconv.Itoa(int(h.Port))))
 	}
 	return strings.Join(hosts, ",")
 }
