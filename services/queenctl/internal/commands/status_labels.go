@@ -26,7 +26,10 @@ func (a *app) showLabelStatus(ctx context.Context, namespace, task string) error
 	}
 	var totals labelTotals
 	namespaces, tasks := map[string]bool{}, map[string]bool{}
-	for row := range matching(gjson.GetBytes(list, "queues"), map[string]string{"namespace": namespace, "task": task}) {
+	for row, err := range matching(gjson.GetBytes(list, "queues"), map[string]string{"namespace": namespace, "task": task}) {
+		if err != nil {
+			return err
+		}
 		queue, err := a.client.Queue(ctx, gjson.GetBytes(row.Raw, "name").Str)
 		if errors.Is(err, client.ErrNotFound) {
 			continue // deleted meanwhile
