@@ -47,13 +47,13 @@ RETURNS BIGINT
 LANGUAGE sql STABLE
 AS $$ SELECT hashtextextended(p_query::TEXT, 7) $$;
 
--- Rolls back the current element. log_streams_cycle_v1 reports the code and the text.
-CREATE OR REPLACE FUNCTION queen.streams_reject_v1(p_code TEXT, p_text TEXT)
+-- Rolls back the current element. log_streams_cycle_v1 reports the codes and the text. p_ack_code is as for log_ack_rejection_v1.
+CREATE OR REPLACE FUNCTION queen.streams_reject_v1(p_code TEXT, p_text TEXT, p_ack_code TEXT DEFAULT '')
 RETURNS VOID
 LANGUAGE plpgsql
 AS $$
 BEGIN
-    RAISE EXCEPTION USING MESSAGE = p_text, DETAIL = p_code, ERRCODE = 'QS001';
+    RAISE EXCEPTION USING MESSAGE = p_text, DETAIL = p_code, CONSTRAINT = p_ack_code, ERRCODE = 'QS001';
 END
 $$;
 
@@ -227,7 +227,7 @@ DECLARE
     v_result   JSONB;
 BEGIN
     IF COALESCE(p_worker, '') = '' THEN
-        PERFORM queen.streams_reject_v1('ack_rejected', 'invalid or expired lease');
+        PERFORM queen.streams_reject_v1('ack_rejected', 'invalid or expired lease', 'lease_lost');
     END IF;
     IF v_ok THEN
         -- An ack that ends the lease usually is for its whole batch, and then needs no search.
@@ -244,15 +244,15 @@ BEGIN
         END IF;
         IF c.worker_id = p_worker AND v_offset IS NOT NULL THEN
             IF v_offset > v_last THEN
-                PERFORM queen.streams_reject_v1('ack_rejected', format('invalid offset: %s is not in the leased batch', v_offset));
+                PERFORM queen.streams_reject_v1('ack_rejected', format('invalid offset: %s is not in the leased batch', v_offset), 'invalid_offset');
             ELSIF v_from < ANY (v_named) AND v_offset <> ALL (v_named) THEN
-                PERFORM queen.streams_reject_v1('ack_rejected', format('invalid offset: the message at %s has another transactionId', v_offset));
+                PERFORM queen.streams_reject_v1('ack_rejected', format('invalid offset: the message at %s has another transactionId', v_offset), 'invalid_offset');
             END IF;
             v_named := ARRAY[v_offset];
         END IF;
         IF p_release AND c.worker_id = p_worker AND v_hash IS NOT NULL AND v_named = '{}' AND v_from + v_count < v_last
            AND v_first >= (SELECT p.log_start FROM queen.log_partitions AS p WHERE p.id = p_pid) THEN
-            PERFORM queen.streams_reject_v1('ack_rejected', 'unknown message: the leased batch has none with this transactionId');
+            PERFORM queen.streams_reject_v1('ack_rejected', 'unknown message: the leased batch has none with this transactionId', 'unknown_message');
         END IF;
         v_repeated := v_named <> '{}' AND v_from >= ALL (v_named) AND NOT p_ack ? 'mayRepeat';
         IF p_release AND v_named <> '{}' AND v_last > ALL (v_named) THEN
@@ -270,13 +270,14 @@ BEGIN
         IF c.worker_id = p_worker AND v_digest IS NOT NULL AND cardinality(v_named) <> 1 THEN
             IF v_repeated IS NOT TRUE AND queen.log_digest_seen_v1(c, v_digest) THEN
                 PERFORM queen.streams_reject_v1('ack_rejected',
-                    'already committed: an earlier cycle was equal to this one; if this one is for the next messages, add the offset of the last one');
+                    'already committed: an earlier cycle was equal to this one; if this one is for the next messages, add the offset of the last one',
+                    'already_committed');
             END IF;
             PERFORM queen.log_digest_record_v1(p_pid, p_group, v_digest);
         END IF;
     END IF;
     IF v_repeated THEN
-        PERFORM queen.streams_reject_v1('ack_rejected', 'already committed: an earlier cycle acknowledged this message');
+        PERFORM queen.streams_reject_v1('ack_rejected', 'already committed: an earlier cycle acknowledged this message', 'already_committed');
     END IF;
 
     IF c.worker_id = p_worker AND least(v_upto, v_last) - v_from > greatest((p_ack ->> 'count')::INT, 1) THEN
@@ -285,8 +286,10 @@ BEGIN
     END IF;
 
     v_result := queen.log_ack_at_v1(p_pid, p_group, p_worker, v_upto, v_ok, v_count, FALSE, v_keep, v_implicit);
-    IF v_result ? 'error' THEN
-        PERFORM queen.streams_reject_v1('ack_rejected', replace(v_result ->> 'error', 'consumer not found', 'invalid or expired lease'));
+    IF v_result ->> 'code' = 'consumer_not_found' THEN
+        PERFORM queen.streams_reject_v1('ack_rejected', 'invalid or expired lease', 'lease_lost');
+    ELSIF v_result ? 'error' THEN
+        PERFORM queen.streams_reject_v1('ack_rejected', v_result ->> 'error', v_result ->> 'code');
     END IF;
     RETURN jsonb_build_object('success', TRUE, 'count', v_result -> 'acked', 'lease_released', NOT v_keep, 'dlq', FALSE)
         || CASE WHEN p_release AND v_upto < v_last THEN '{"partial": true}' ELSE '{}' END::JSONB;
@@ -348,6 +351,7 @@ DECLARE
     v_applied   INT;
     v_pushed    JSONB;
     v_acked     JSONB;
+    v_ack_code  TEXT;
     v_error     TEXT;
     v_code      TEXT;
 BEGIN
@@ -411,7 +415,7 @@ BEGIN
                 END IF;
             END IF;
         EXCEPTION WHEN SQLSTATE 'QS001' THEN
-            GET STACKED DIAGNOSTICS v_error = MESSAGE_TEXT, v_code = PG_EXCEPTION_DETAIL;
+            GET STACKED DIAGNOSTICS v_error = MESSAGE_TEXT, v_code = PG_EXCEPTION_DETAIL, v_ack_code = CONSTRAINT_NAME;
         END;
         -- A repeated cycle conflicts with its own first attempt. Its ack shows that, and is then rolled back.
         IF v_code = 'state_conflict' THEN
@@ -419,14 +423,15 @@ BEGIN
                 PERFORM queen.streams_ack_element_v1(v_pid, e);
                 PERFORM queen.streams_reject_v1(v_code, v_error);
             EXCEPTION WHEN SQLSTATE 'QS001' THEN
-                GET STACKED DIAGNOSTICS v_error = MESSAGE_TEXT, v_code = PG_EXCEPTION_DETAIL;
+                GET STACKED DIAGNOSTICS v_error = MESSAGE_TEXT, v_code = PG_EXCEPTION_DETAIL, v_ack_code = CONSTRAINT_NAME;
             END;
         END IF;
         v_out := v_out || jsonb_build_object('idx', COALESCE(e -> 'idx', e -> 'index', '0'), 'result', jsonb_build_object(
                 'success', v_error IS NULL, 'query_id', COALESCE(v_query::TEXT, ''), 'partition_id', COALESCE(v_pid::TEXT, ''),
                 'queueName', v_queue, 'partitionName', v_partition,
                 'state_ops_applied', v_applied, 'push_results', v_pushed, 'ack_result', v_acked)
-            || CASE WHEN v_error IS NULL THEN '{}' ELSE jsonb_build_object('error', v_error, 'code', v_code) END);
+            || CASE WHEN v_error IS NULL THEN '{}' ELSE jsonb_strip_nulls(
+                jsonb_build_object('error', v_error, 'code', v_code, 'ack_code', NULLIF(v_ack_code, ''))) END);
     END LOOP;
     RETURN v_out;
 END

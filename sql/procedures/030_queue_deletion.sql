@@ -302,7 +302,7 @@ $$;
 -- How a deleted queue is recognised while its rows are being removed (invariant deleted-queues).
 
 -- Returns the tenant of deleted queues. Brokers reject it in requests, so every query by tenant leaves
--- them out. It is not the nil UUID, under which programs that use services/internal/store may have queues.
+-- them out. It is not the nil UUID, under which an old database may have queues.
 CREATE OR REPLACE FUNCTION queen.deleted_tenant_v1()
 RETURNS UUID
 LANGUAGE sql IMMUTABLE PARALLEL SAFE

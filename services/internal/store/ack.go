@@ -12,20 +12,22 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // ackResult is the JSON result of the ack procedures.
 type ackResult struct {
-	OK       bool        `json:"ok"`
-	Error    string      `json:"error"`
-	Acked    int64       `json:"acked"`
-	Off      int64       `json:"off"`
-	Released bool        `json:"released"`
-	Dropped  bool        `json:"dropped"`
-	DLQ      bool        `json:"dlq"`
-	Worker   string      `json:"worker"`
-	Effects  AckEffects  `json:"effects"`
-	Purged   OffsetRange `json:"purged"`
+	OK       bool         `json:"ok"`
+	Error    string       `json:"error"`
+	Code     wire.AckCode `json:"code"`
+	Acked    int64        `json:"acked"`
+	Off      int64        `json:"off"`
+	Released bool         `json:"released"`
+	Dropped  bool         `json:"dropped"`
+	DLQ      bool         `json:"dlq"`
+	Worker   string       `json:"worker"`
+	Effects  AckEffects   `json:"effects"`
+	Purged   OffsetRange  `json:"purged"`
 
 	Detail    string `json:"detail"`
 	Halted    bool   `json:"halted"`
@@ -38,7 +40,7 @@ type ackResult struct {
 
 func (v ackResult) outcome() AckOutcome {
 	out := AckOutcome{
-		OK: v.OK, Error: v.Error, Acked: v.Acked, Offset: v.Off, Released: v.Released, Dropped: v.Dropped,
+		OK: v.OK, Error: v.Error, Code: v.Code, Acked: v.Acked, Offset: v.Off, Released: v.Released, Dropped: v.Dropped,
 		DLQ: v.DLQ, Worker: v.Worker, Detail: v.Detail, WaitEnded: v.WaitEnded,
 		Halted: v.Halted, Delay: time.Duration(v.DelayMs) * time.Millisecond, Queue: v.Queue, Partition: v.Partition,
 		Noop: v.Effects.positions(EffectNoop), Stale: v.Effects.positions(EffectStale), Unresolved: v.Effects.positions(EffectUnresolved),

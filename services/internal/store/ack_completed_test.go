@@ -13,6 +13,7 @@ import (
 
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // resultOf runs an ack procedure and returns its result without the empty lists.
@@ -90,7 +91,7 @@ func TestAckOfCompletedMessagesAgreesWithAckByHash(t *testing.T) {
 			t.Parallel()
 			if name == "no cursor" {
 				got := b.in(t).resultOf(`SELECT queen.log_ack_completed_v2($1, 'nobody', 'w', $2, NULL, NULL, NULL)`, pid, hash(1))
-				require.Equal(t, map[string]any{"ok": false, "error": "consumer not found"}, got)
+				require.Equal(t, map[string]any{"ok": false, "code": "consumer_not_found", "error": "consumer not found"}, got)
 				return
 			}
 			b.in(t).sameAck(pid, c.worker, c.ids, c.ready)
@@ -174,7 +175,7 @@ func TestAckOfACursorThatMovesMeanwhile(t *testing.T) {
 			`UPDATE queen.log_consumers SET committed = 2`,
 			store.AckOutcome{OK: true, Acked: 2, Offset: 4, Released: true, Noop: []int{0, 1}}, finished(4, 12),
 		},
-		"released":    {`UPDATE queen.log_consumers SET worker_id = NULL, batch_end = NULL`, store.AckOutcome{Error: "invalid or expired lease"}, free(0, 10, 1)},
+		"released":    {`UPDATE queen.log_consumers SET worker_id = NULL, batch_end = NULL`, store.AckOutcome{Code: wire.CodeLeaseLost, Error: "invalid or expired lease"}, free(0, 10, 1)},
 		"another end": {`UPDATE queen.log_consumers SET batch_end = 3`, store.AckOutcome{OK: true, Acked: 3, Offset: 3, Released: true, Unresolved: []int{3}}, finished(3, 13)},
 	} {
 		t.Run(name, func(t *testing.T) {

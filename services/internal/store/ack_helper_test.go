@@ -6,6 +6,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 const group = "g"
@@ -101,4 +102,10 @@ func free(committed, consumed int64, retries int) ackState {
 
 func finished(committed, consumed int64) ackState {
 	return ackState{Committed: committed, Consumed: consumed}
+}
+
+// codes has the codes of the most common rejections.
+var codes = map[string]wire.AckCode{
+	"consumer not found": "consumer_not_found", "partition not found": "consumer_not_found",
+	"invalid or expired lease": "lease_lost", "no leased batch": "not_leased",
 }

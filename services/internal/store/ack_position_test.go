@@ -58,7 +58,7 @@ func TestPositionalAckRejects(t *testing.T) {
 	rejected := func(want string, out store.AckOutcome, err error) {
 		t.Helper()
 		require.NoError(t, err)
-		require.Equal(t, store.AckOutcome{Error: want}, out)
+		require.Equal(t, store.AckOutcome{Code: codes[want], Error: want}, out)
 	}
 	out, err := b.ackAt(t.Context(), pid, group, "", 4, true, 1)
 	rejected("no leased batch", out, err)

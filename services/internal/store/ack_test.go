@@ -155,10 +155,10 @@ func TestAckByHashRejects(t *testing.T) {
 			before := b.state(pid, group)
 			out, err := b.ackByHash(t.Context(), pid, c.group, c.worker, hashes(4), statuses(ok))
 			require.NoError(t, err)
-			require.Equal(t, store.AckOutcome{Error: c.want}, out)
+			require.Equal(t, store.AckOutcome{Code: codes[c.want], Error: c.want}, out)
 			out, err = b.ackAt(t.Context(), pid, c.group, c.worker, 4, true, 4)
 			require.NoError(t, err)
-			require.Equal(t, store.AckOutcome{Error: c.want}, out)
+			require.Equal(t, store.AckOutcome{Code: codes[c.want], Error: c.want}, out)
 			require.Equal(t, before, b.state(pid, group))
 		})
 	}

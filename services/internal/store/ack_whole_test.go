@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // locked holds the cursor of a group in a transaction until it is released.
@@ -65,7 +66,7 @@ func TestAckWholeRejectsAPartlyCommittedBatch(t *testing.T) {
 	}
 	got, err := b.store.AckWhole(t.Context(), []store.AckRow{wholeRow(pid, "one", "w", 4, 4)}, true)
 	require.NoError(t, err)
-	require.Equal(t, rejected, got)
+	require.Equal(t, []store.AckOutcome{{Code: wire.CodeAlreadyCommitted, Error: rejected[0].Error}}, got)
 	got, err = b.store.AckWhole(t.Context(), []store.AckRow{wholeRow(pid, "two", "w", 4, 4), wholeRow(pid, "three", "w", 4, 4)}, false)
 	require.NoError(t, err)
 	require.Equal(t, append(rejected, rejected...), got)
@@ -107,6 +108,7 @@ func TestBatchOfAcksSkipsALockedCursor(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
+			got[0].Code = "" // only the call with one row has it, and either may lose
 			done <- got[:1]
 		}()
 	}

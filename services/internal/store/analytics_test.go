@@ -264,8 +264,8 @@ func TestMessageVolume(t *testing.T) {
 	doc := read[document](t)(b.store.Analytics(t.Context(), f))
 	require.Len(t, doc["dataPoints"], 91)
 	require.Equal(t, point("2026-05-01T10:30:00.000Z", 0), doc["dataPoints"].([]any)[0], "empty points are 0")
-	require.Equal(t, "hour", read[document](t)(b.store.Analytics(t.Context(), store.TimeseriesFilter{Interval: "fortnight"}))["interval"])
-	require.Len(t, read[document](t)(b.store.Analytics(t.Context(), store.TimeseriesFilter{}))["dataPoints"], 25, "the last day")
+	require.Equal(t, "hour", read[document](t)(b.store.Analytics(t.Context(), store.TimeseriesFilter{Scope: f.Scope, Interval: "fortnight"}))["interval"])
+	require.Len(t, read[document](t)(b.store.Analytics(t.Context(), store.TimeseriesFilter{Scope: f.Scope}))["dataPoints"], 25, "the last day")
 }
 
 // partitionAt creates a partition with the given last write time.

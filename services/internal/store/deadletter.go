@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // DLQOutcome is the result of DLQHead. Error is the text for the client, and is set exactly when
@@ -19,6 +20,7 @@ import (
 type DLQOutcome struct {
 	OK    bool
 	Error string
+	Code  wire.AckCode
 	ID    uuid.UUID // of the dead-letter row
 }
 

@@ -74,7 +74,7 @@ func TestDeadLetterRejects(t *testing.T) {
 	for name, c := range cases {
 		out, err := b.store.DLQHead(t.Context(), store.DeadLetter{PartitionID: pid, Group: c.group, Worker: c.worker, Offset: 1, Payload: []byte(`1`)})
 		require.NoError(t, err, name)
-		require.Equal(t, store.DLQOutcome{Error: c.want}, out, name)
+		require.Equal(t, store.DLQOutcome{Code: codes[c.want], Error: c.want}, out, name)
 	}
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_dlq`))
 	require.Equal(t, held(0, 10, 1), b.state(pid, group))

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // KVBadRequest is the KVRefused reason for invalid operations that have no more specific reason.
@@ -143,7 +144,7 @@ func kvError(err error) error {
 
 func kvPrecondition(pg *pgconn.PgError, cause error) *KVPrecondition {
 	if pg.Hint != "" { // from log_transaction_keys_v1
-		cause = &TxRefused{Reason: TxReasonAckRejected, Text: pg.Hint + "; " + rolledBack, cause: cause}
+		cause = &TxRefused{Reason: TxReasonAckRejected, Code: wire.CodeAlreadyCommitted, Text: pg.Hint + "; " + rolledBack, cause: cause}
 	}
 	var result struct {
 		Index   int             `json:"index"`

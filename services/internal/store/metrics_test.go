@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -380,7 +381,7 @@ func TestSystemMetricsHaveForwardingOnlyWhereItWasReported(t *testing.T) {
 	_, err := b.store.FlushMetrics(t.Context(), &f)
 	require.NoError(t, err)
 
-	text, err := b.store.SystemMetrics(t.Context(), store.TimeseriesFilter{})
+	text, err := b.store.SystemMetrics(t.Context(), store.TimeseriesFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}})
 	require.NoError(t, err)
 	var got struct {
 		Replicas []struct {

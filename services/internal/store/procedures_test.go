@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // This file calls the procedures that have no method, such as those kept from the original Queen.
@@ -28,12 +29,13 @@ func (b *bench) ackByHash(ctx context.Context, pid uuid.UUID, group, worker stri
 type positionalAck struct {
 	OK        bool
 	Error     string
+	Code      wire.AckCode
 	Acked     int64
 	Conflated *int64
 }
 
 func (a positionalAck) outcome() store.AckOutcome {
-	out := store.AckOutcome{OK: a.OK, Error: a.Error, Acked: a.Acked, Released: a.OK}
+	out := store.AckOutcome{OK: a.OK, Error: a.Error, Code: a.Code, Acked: a.Acked, Released: a.OK}
 	if a.Conflated != nil {
 		out.Conflated, out.Skipped = true, *a.Conflated
 	}

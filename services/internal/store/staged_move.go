@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
@@ -43,7 +42,7 @@ func (s *Store) StagedMove(ctx context.Context, segs []PushSegment, rows [][]Sta
 		}
 	}
 	c := newPushColumns(segs, true)
-	text, err := sqlcall.ForEach(s.db, segs, func(g *PushSegment) uuid.UUID { return g.Tenant }).JSON(ctx, "move staged messages",
+	text, err := sqlcall.ForAll(s.db).JSON(ctx, "move staged messages",
 		`SELECT queen.log_staged_move_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)`,
 		c.tenants, c.queues, c.partitions, c.counts, c.hashes, c.blobs, c.verified, c.pids, c.windows, c.suspectSegs, c.suspectBases,
 		shards, counts, places, ids, segOf, wait)

@@ -80,7 +80,7 @@ func (s *Store) StagedRead(ctx context.Context, shards []int16, skip []StagedSki
 		tenants, queues = append(tenants, k.Tenant), append(queues, k.Queue)
 		partitions = append(partitions, pgtype.Text{String: k.Partition, Valid: !k.WholeQueue})
 	}
-	err = sqlcall.For(s.db, tenants...).Do(ctx, "read staged messages", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.ForAll(s.db).Do(ctx, "read staged messages", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, call, shards, limit.Rows, limit.Bytes, tenants, queues, partitions)
 		if err != nil {
 			return err
@@ -114,7 +114,7 @@ type StagedQueue struct {
 // (log_staged_queues_v1).
 func (s *Store) StagedQueues(ctx context.Context, tenants []uuid.UUID, names []string) (queues []StagedQueue, err error) {
 	const call = `SELECT r_window IS NOT NULL, COALESCE(r_window, 0), r_encrypts, r_writable FROM queen.log_staged_queues_v1($1, $2)`
-	err = sqlcall.For(s.db, tenants...).Do(ctx, "read the queues of staged messages", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.ForAll(s.db).Do(ctx, "read the queues of staged messages", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, call, tenants, names)
 		if err != nil {
 			return err

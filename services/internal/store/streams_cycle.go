@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Cycle is one atomic step of a stream query on one source partition.
@@ -51,6 +52,7 @@ type CycleAck struct {
 type CycleResult struct {
 	Code      string        `json:"code"`
 	Error     string        `json:"error"`
+	AckCode   wire.AckCode  `json:"ack_code"`
 	Queue     string        `json:"queueName"` // of the source; empty if the partition was not found
 	Partition string        `json:"partitionName"`
 	StateOps  int           `json:"state_ops_applied"`

@@ -7,6 +7,7 @@ import (
 	"go/token"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -54,11 +56,12 @@ func addRows(v reflect.Value) (hasTenant bool) {
 	return hasTenant
 }
 
-// The store has no database, so a method that goes on without its tenant panics.
+// The store has no pool, so a method that goes on without its tenant panics.
 func TestTheStoreRejectsEveryCallWithoutATenant(t *testing.T) {
 	t.Parallel()
+	sweepers := regexp.MustCompile(`^(Staged|Timers(Fire|Fail|DeadLetter))`)
 	named, checked := tenantParameters(t), 0
-	for method, call := range reflect.ValueOf(store.New(nil)).Methods() {
+	for method, call := range reflect.ValueOf(store.New(new(pgdb.DB))).Methods() {
 		hasTenant := slices.Contains(named, method.Name)
 		args := []reflect.Value{reflect.ValueOf(t.Context())}
 		for i := 1; i < call.Type().NumIn(); i++ {
@@ -68,7 +71,8 @@ func TestTheStoreRejectsEveryCallWithoutATenant(t *testing.T) {
 			}
 			hasTenant = addRows(args[i]) || hasTenant
 		}
-		if !hasTenant {
+		// The sweeper gets its tenants from stored rows, and one with the nil UUID must not hold up the others.
+		if !hasTenant || sweepers.MatchString(method.Name) {
 			continue
 		}
 		checked++
@@ -82,17 +86,14 @@ func TestTheStoreRejectsEveryCallWithoutATenant(t *testing.T) {
 	require.Greater(t, checked, 60)
 }
 
-func TestOnlyAStrictStoreRejectsTheZeroTenant(t *testing.T) {
+func TestOneSegmentWithoutATenantFailsItsBundle(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	zero := segment("q", "p", 1)
 	zero.Tenant = uuid.Nil
-	_, err := store.New(b.db).PushBundle(t.Context(), []store.PushSegment{segment("q", "p", 2), zero}, store.WaitForLocks)
-	require.ErrorIs(t, err, sqlcall.ErrNoTenant, "one segment without a tenant is enough")
-	b.queued(zero)
-	var tenants []uuid.UUID
-	b.one([]any{&tenants}, `SELECT array_agg(tenant_id) FROM queen.queues`)
-	require.Equal(t, []uuid.UUID{uuid.Nil}, tenants, "it is not the default tenant")
+	_, err := b.store.PushBundle(t.Context(), []store.PushSegment{segment("q", "p", 2), zero}, store.WaitForLocks)
+	require.ErrorIs(t, err, sqlcall.ErrNoTenant)
+	require.Zero(t, b.count(`SELECT count(*) FROM queen.queues`))
 }
 
 // tenantPartition creates the partition q/p of a tenant.

@@ -150,7 +150,7 @@ func (s *Store) TimersFire(ctx context.Context, segs []FireSegment) ([]FireVerdi
 		BaseOffset  int64     `json:"baseOffset"`
 		CreatedAt   time.Time `json:"createdAt"`
 	}
-	err := document(ctx, sqlcall.For(s.db, c.tenants...), "fire timers", &result, `SELECT queen.log_timers_fire_v1($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
+	err := document(ctx, sqlcall.ForAll(s.db), "fire timers", &result, `SELECT queen.log_timers_fire_v1($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
 		c.tenants, c.queues, c.partitions, c.counts, c.hashes, c.blobs, c.keys, c.segments, c.tokens)
 	if err != nil {
 		return nil, err
@@ -226,7 +226,7 @@ func (s *Store) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailu
 		tenants[i], queues[i], keys[i], tokens[i] = t.Tenant, t.Queue, t.Key, t.Token
 	}
 	var out TimersFailed
-	err := document(ctx, sqlcall.For(s.db, tenants...), "give timers back", &out, `SELECT queen.log_timers_fail_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
+	err := document(ctx, sqlcall.ForAll(s.db), "give timers back", &out, `SELECT queen.log_timers_fail_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
 		tenants, queues, keys, tokens, f.Backoff.Milliseconds(), storable(f.Error), !f.Transient, f.MaxAttempts)
 	return out, err
 }
@@ -281,7 +281,7 @@ func (s *Store) timersDeadLetter(ctx context.Context, timers []TimerLetter, payl
 		tenants[i], queues[i], keys[i], texts[i], keyIDs[i] = l.Tenant, l.Queue, l.Key, storable(l.Error), l.KeyID
 	}
 	var result struct{ Archived, Skipped int }
-	err = document(ctx, sqlcall.For(s.db, tenants...), "dead-letter timers", &result, `SELECT queen.log_timers_dlq_v1($1, $2, $3, $4::TEXT[]::JSONB[], $5, $6, NULL, $7)`,
+	err = document(ctx, sqlcall.ForAll(s.db), "dead-letter timers", &result, `SELECT queen.log_timers_dlq_v1($1, $2, $3, $4::TEXT[]::JSONB[], $5, $6, NULL, $7)`,
 		tenants, queues, keys, payloads, texts, minAttempts, keyIDs)
 	return result.Archived, result.Skipped, err
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/queenmq/queen/services/internal/envelope"
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Reasons for a rejected transaction, as the API reports them.
@@ -32,7 +33,8 @@ const (
 //nolint:errname // the name is released
 type TxRefused struct {
 	Reason string
-	Text   string // for the client; ends with "transaction rolled back"
+	Text   string       // for the client; ends with "transaction rolled back"
+	Code   wire.AckCode // with TxReasonAckRejected
 	cause  error
 }
 
@@ -65,7 +67,7 @@ func (t *Transaction) rejection(err error) *TxRefused {
 	case pg.Code == "23505" && pg.ConstraintName == "": // raised by the procedure, not by an index
 		rejected = &TxRefused{Reason: TxReasonDuplicate, Text: pg.Message}
 	case pg.Code == sqlcall.CodeAckRejected:
-		rejected = &TxRefused{Reason: TxReasonAckRejected, Text: pg.Message}
+		rejected = &TxRefused{Reason: TxReasonAckRejected, Code: wire.AckCode(pg.ConstraintName), Text: pg.Message}
 	case pg.Code == "22023":
 		rejected = &TxRefused{Reason: TxReasonMisaligned, Text: pg.Message}
 	default:

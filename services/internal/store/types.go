@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // QueueModeGroup is the consumer group of pops that do not specify one.
@@ -253,11 +255,12 @@ type AckFailure struct {
 type AckOutcome struct {
 	OK       bool
 	Error    string
-	Acked    int64 // offsets the cursor moved over
-	Offset   int64 // new cursor; with DLQ set, the offset of the poison message
-	Released bool  // the lease ended with this call
-	Dropped  bool  // the first message was dropped: no retries left and dead-lettering is off
-	DLQ      bool  // the caller must store the dead letter with DLQHead
+	Code     wire.AckCode // of Error; AckWhole has none for several rows
+	Acked    int64        // offsets the cursor moved over
+	Offset   int64        // new cursor; with DLQ set, the offset of the poison message
+	Released bool         // the lease ended with this call
+	Dropped  bool         // the first message was dropped: no retries left and dead-lettering is off
+	DLQ      bool         // the caller must store the dead letter with DLQHead
 	Worker   string
 	Detail   string // explains Error; often empty
 	// Halted is set if the ack has halted the partition. Delay is how long it makes the partition wait.

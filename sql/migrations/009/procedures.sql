@@ -70,6 +70,7 @@ DROP FUNCTION IF EXISTS queen.spool_recent_start_v1(UUID, TEXT, TEXT, DOUBLE PRE
 DROP FUNCTION IF EXISTS queen.sqs_options_v1(queen.queues);
 DROP FUNCTION IF EXISTS queen.sqs_partition_backlog_v1(UUID, BIGINT, BIGINT, BIGINT, TEXT[], TIMESTAMPTZ[]);
 DROP FUNCTION IF EXISTS queen.sqs_status_ranges_v1(UUID, BIGINT, BIGINT, TEXT, BIGINT);
+DROP FUNCTION IF EXISTS queen.streams_reject_v1(TEXT, TEXT);
 
 SELECT queen.grant_added_table_v1(t.r_table::regclass, t.r_changes) FROM queen.runtime_tables_v1() AS t
 WHERE t.r_table IN ('queen.encrypting_names');

@@ -5,6 +5,15 @@
 -- transaction rechecks the foreign key, which takes the partition row FOR KEY SHARE. A transaction that
 -- holds a partition row FOR UPDATE must therefore never wait for a cursor.
 
+-- Returns the result of a rejected ack. p_code is for programs, and is one of those in the API's description. Brokers of
+-- generation 8 derive it from the beginning of p_text, which therefore cannot change yet.
+CREATE OR REPLACE FUNCTION queen.log_ack_rejection_v1(p_code TEXT, p_text TEXT, p_detail TEXT DEFAULT NULL)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT jsonb_strip_nulls(jsonb_build_object('ok', FALSE, 'code', p_code, 'error', p_text, 'detail', p_detail))
+$$;
+
 -- Returns the reason why a worker may not change a cursor, or NULL if it may. An empty worker skips the
 -- check. The function is VOLATILE because the clock must be read after any wait for the row lock.
 CREATE OR REPLACE FUNCTION queen.log_lease_fault_v1(p_worker TEXT, p_holder TEXT, p_expires TIMESTAMPTZ)
@@ -114,12 +123,15 @@ BEGIN
         WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group AND NOT queen.log_partition_deleted_v1(p_partition_id)
         FOR UPDATE;
         IF NOT FOUND THEN
-            RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
+            RETURN queen.log_ack_rejection_v1('consumer_not_found', 'consumer not found');
         END IF;
         v_error := queen.log_position_fault_v1(p_worker, v_upto, p_whole, c.worker_id, c.lease_expires_at, c.batch_end,
             c.attempt_offset, c.committed);
         IF v_error IS NOT NULL THEN
-            RETURN jsonb_build_object('ok', FALSE, 'error', v_error);
+            RETURN queen.log_ack_rejection_v1(CASE
+                WHEN queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at) IS NOT NULL THEN 'lease_lost'
+                WHEN c.batch_end IS NULL THEN 'not_leased'
+                ELSE 'already_committed' END, v_error);
         END IF;
         -- The lease is conflated, or the row changed after the UPDATE began. It is locked now, so try again.
         v_read := TRUE;

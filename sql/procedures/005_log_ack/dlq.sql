@@ -50,16 +50,20 @@ BEGIN
     WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
     FOR UPDATE;
     IF NOT FOUND OR queen.log_partition_deleted_v1(p_partition_id) THEN
-        RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
+        RETURN queen.log_ack_rejection_v1('consumer_not_found', 'consumer not found');
     END IF;
 
     IF c.given_up_offset = p_off AND p_off > c.committed AND p_cause IS NULL AND hashtext(p_worker) = c.superseded[1] THEN
         NULL; -- a transaction asked for the dead letter, and has ended its lease
     ELSIF p_cause IS NULL THEN
-        v_error := COALESCE(queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at), CASE
-            WHEN COALESCE(p_worker, '') = '' AND c.committed >= p_off
-            THEN 'already committed: the cursor moved past this message before this ack'
-            WHEN p_off >= queen.log_stopped_at_v1(c) THEN queen.log_stop_reason_v1(c) END);
+        v_error := queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at);
+        IF v_error IS NOT NULL THEN
+            RETURN queen.log_ack_rejection_v1('lease_lost', v_error);
+        ELSIF COALESCE(p_worker, '') = '' AND c.committed >= p_off THEN
+            v_error := 'already committed: the cursor moved past this message before this ack';
+        ELSIF p_off >= queen.log_stopped_at_v1(c) THEN
+            RETURN queen.log_stop_rejection_v1(c);
+        END IF;
     ELSIF p_cause = 'late' THEN
         -- A merged range of implicit_acks can cover a dead letter.
         IF NOT p_off <@ queen.log_implicit_acks_v1(c, p_worker)
@@ -74,7 +78,7 @@ BEGIN
         v_error := CASE WHEN v_head IS DISTINCT FROM p_off THEN 'the message is no longer at the head of the partition' END;
     END IF;
     IF v_error IS NOT NULL THEN
-        RETURN jsonb_build_object('ok', FALSE, 'error', v_error);
+        RETURN queen.log_ack_rejection_v1('already_committed', v_error);
     END IF;
 
     IF v_store THEN

@@ -24,6 +24,14 @@ AS $$
             CASE WHEN c.expired_offset = c.given_up_offset THEN 'maxDeliveries reached: ' END, c.given_up_offset) END
 $$;
 
+-- Returns the result of an ack that reaches log_stopped_at_v1.
+CREATE OR REPLACE FUNCTION queen.log_stop_rejection_v1(c queen.log_consumers)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT queen.log_ack_rejection_v1(CASE WHEN c.halted_offset IS NULL THEN 'message_given_up' ELSE 'partition_halted' END, queen.log_stop_reason_v1(c))
+$$;
+
 -- Returns the offset of the message that holds a group up in a partition, or NULL if nothing is
 -- pending. That is the message that failed, or else the next one to acknowledge. c is NULL for a
 -- group without a cursor.

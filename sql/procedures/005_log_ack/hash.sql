@@ -89,11 +89,11 @@ BEGIN
     WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
     FOR UPDATE;
     IF NOT FOUND OR queen.log_partition_deleted_v1(p_partition_id) THEN
-        RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
+        RETURN queen.log_ack_rejection_v1('consumer_not_found', 'consumer not found');
     END IF;
     v_error := queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at);
     IF v_error IS NOT NULL THEN
-        RETURN jsonb_strip_nulls(jsonb_build_object('ok', FALSE, 'error', v_error, 'detail', queen.log_stop_reason_v1(c)));
+        RETURN queen.log_ack_rejection_v1('lease_lost', v_error, queen.log_stop_reason_v1(c));
     END IF;
     IF v_n > 0 AND (p_seen, p_seen_end) IS DISTINCT FROM (c.committed, c.batch_end) THEN
         f := queen.log_ack_locate_v1(p_partition_id, c.committed,
@@ -107,9 +107,9 @@ BEGIN
 
     IF c.batch_end IS NULL THEN
         IF queen.log_stopped_at_v1(c) <= ANY (v_offs) THEN
-            RETURN jsonb_build_object('ok', FALSE, 'error', queen.log_stop_reason_v1(c));
+            RETURN queen.log_stop_rejection_v1(c);
         ELSIF greatest(c.committed, c.delivered_end) < ANY (v_offs) THEN
-            RETURN jsonb_build_object('ok', FALSE, 'error',
+            RETURN queen.log_ack_rejection_v1('not_leased',
                 'no leased batch: this consumerGroup has not received the message; name the group that popped it, or seek to skip it');
         END IF;
         v_awaited := CASE WHEN c.retry_at IS NOT NULL AND c.failed_offset > c.committed THEN c.failed_offset END;

@@ -20,7 +20,7 @@ DECLARE
     v_pid UUID := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
 BEGIN
     IF v_pid IS NULL THEN
-        RETURN jsonb_build_object('ok', FALSE, 'error', 'partition not found');
+        RETURN queen.log_ack_rejection_v1('consumer_not_found', 'partition not found');
     END IF;
     RETURN queen.log_ack_at_v1(v_pid, p_group, p_worker, p_upto, p_ok, p_acked_count);
 END

@@ -70,7 +70,7 @@ BEGIN
         WHERE c.partition_id = p_pid AND c.consumer_group = p_group
         FOR UPDATE;
         IF FOUND AND (COALESCE(v_holder, '') = '' OR NOT p_ack -> 'workers' ? v_holder) THEN
-            v_result := jsonb_build_object('ok', FALSE, 'error', 'invalid or expired lease', 'detail', v_stop);
+            v_result := queen.log_ack_rejection_v1('lease_lost', 'invalid or expired lease', v_stop);
         END IF;
         v_worker := v_holder;
     END IF;
@@ -100,11 +100,11 @@ BEGIN
     IF (v_result ->> 'ok')::BOOLEAN IS NOT TRUE AND (v_seen AND NOT v_leased AND COALESCE(v_worker, '') = '') IS NOT TRUE THEN
         RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back',
             concat_ws('; ', COALESCE(v_result ->> 'error', 'partition not found'), v_result ->> 'detail')
-            USING ERRCODE = 'QT001';
+            USING ERRCODE = 'QT001', CONSTRAINT = COALESCE(v_result ->> 'code', 'consumer_not_found');
     END IF;
     IF v_result -> 'unresolvedHashes' <> '[]' THEN
         RAISE EXCEPTION 'QTXN ack references unknown transactionId; transaction rolled back'
-            USING ERRCODE = 'QT001', DETAIL = (v_result -> 'unresolvedHashes')::TEXT;
+            USING ERRCODE = 'QT001', CONSTRAINT = 'unknown_message', DETAIL = (v_result -> 'unresolvedHashes')::TEXT;
     END IF;
     IF v_result -> 'effects' ?| ARRAY['mismatched', 'outside'] THEN
         RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back', (
@@ -116,11 +116,12 @@ BEGIN
             WHERE e.effect IN ('mismatched', 'outside')
             ORDER BY e.ord
             LIMIT 1)
-            USING ERRCODE = 'QT001';
+            USING ERRCODE = 'QT001', CONSTRAINT = 'invalid_offset';
     END IF;
     IF v_seen THEN
         RAISE EXCEPTION 'QTXN ack failed: already committed: an earlier transaction was equal to this one; %; transaction rolled back',
-            'if this one is for another message with the same transactionId, add its offset' USING ERRCODE = 'QT001';
+            'if this one is for another message with the same transactionId, add its offset'
+            USING ERRCODE = 'QT001', CONSTRAINT = 'already_committed';
     END IF;
     IF v_result ? 'dlq' THEN
         -- A broker stores the dead letter after the commit. Giving the message up now keeps it from being delivered
@@ -158,22 +159,26 @@ LANGUAGE plpgsql
 AS $$
 DECLARE
     v_effects JSONB := p_result -> 'effects';
+    v_code    TEXT;
     v_reason  TEXT;
 BEGIN
     IF v_effects ?| ARRAY['noop', 'stale'] AND (NOT p_later OR -1 = ANY ((p_found ->> 'offs')::BIGINT[])) THEN
+        v_code := 'already_committed';
         v_reason := 'already committed: the cursor had moved past a message before this transaction';
     ELSIF p_only_acks OR NOT v_effects ? 'unapplied' THEN
         RETURN;
     ELSIF NOT v_effects ? 'head' THEN
+        v_code := 'not_leased';
         v_reason := 'a message is not leased, so its ack has no effect';
     ELSIF EXISTS (
         SELECT FROM ROWS FROM (jsonb_array_elements_text(v_effects), jsonb_array_elements(p_ack -> 'acks')) AS i (effect, item)
         WHERE i.effect = 'unapplied' AND (i.item ->> 'status' IN ('failed', 'retry') OR i.item -> 'ok' = 'false') IS NOT TRUE
     ) THEN
+        v_code := 'after_failure';
         v_reason := 'a message comes after one that is not completed, so it will be delivered again; leave out its ack and its output';
     END IF;
     IF v_reason IS NOT NULL THEN
-        RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back', v_reason USING ERRCODE = 'QT001';
+        RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back', v_reason USING ERRCODE = 'QT001', CONSTRAINT = v_code;
     END IF;
 END
 $$;
@@ -229,7 +234,7 @@ $$;
 -- Applies pushes, acks, "kv" and "timers" atomically. The result has "kv" and "timers" only if the
 -- request has them. Every rejection raises, and nothing is caught here:
 --   23505  QDUP: a pushed transaction id is already stored
---   QT001  QTXN: an ack was rejected
+--   QT001  QTXN: an ack was rejected; the error's constraint name is the code of log_ack_rejection_v1
 --   22023  the request is malformed
 --   40001  a queue was deleted concurrently
 --   other  errors of the key and timer procedures, such as 23514 for a failed precondition
@@ -272,7 +277,7 @@ BEGIN
     LIMIT 1;
     IF FOUND THEN
         RAISE EXCEPTION 'QTXN ack references partition % that does not exist or is not owned by the tenant; transaction rolled back', r.pid
-            USING ERRCODE = 'QT001';
+            USING ERRCODE = 'QT001', CONSTRAINT = 'consumer_not_found';
     END IF;
     FOR r IN SELECT k.key, p -> k.key AS ops FROM unnest(ARRAY['kv', 'timers']) AS k (key) LOOP
         IF jsonb_typeof(r.ops) NOT IN ('array', 'null') THEN

@@ -144,14 +144,14 @@ func (p *popState) fileGivenUp(ctx context.Context) (moved bool, err error) {
 			})
 		}
 	}
-	p.DeadLetters.FileAll(ctx, time.Now().Add(claimTimeout), messages, func(i int, rejection string, failure error) {
+	p.DeadLetters.FileAll(ctx, time.Now().Add(claimTimeout), messages, func(i int, rejection settle.Rejection, failure error) {
 		switch {
 		case failure != nil:
 			err = failure
 			return
 		case rejection == settle.Rejected: // the segment is damaged, which the filer has logged
 			return
-		case rejection == "":
+		case rejection.None():
 			p.Counters.DeadLettered()
 		}
 		moved = true

@@ -167,7 +167,7 @@ func TestAnalyticsQueriesBecomeFilters(t *testing.T) {
 	}
 	b.want(http.MethodPost, base+"stats/refresh", "", http.StatusOK, asked("refresh", `null`))
 	_, body := b.call(http.MethodGet, base+"status/queues?queue=q&namespace=n&task=t&offset=3&from=2026-01-01", "")
-	require.JSONEq(t, asked("queues", `{"Tenant":"00000000-0000-0000-0000-000000000000","Queue":"q","Namespace":"n","Task":"t","Limit":100,"Offset":3}`), body)
+	require.JSONEq(t, asked("queues", `{"_tenant":"00000000-0000-0000-0000-000000000000","Queue":"q","Namespace":"n","Task":"t","Limit":100,"Offset":3}`), body)
 }
 
 func TestChangedPartitionsRequestReachesTheStore(t *testing.T) {

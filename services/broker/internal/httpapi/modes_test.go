@@ -113,7 +113,7 @@ func TestPushMaintenanceFailsPushes(t *testing.T) {
 	b.want("POST", "/api/v1/push", `{"items":[{"queue":"q","payload":1}]}`, http.StatusInternalServerError,
 		`[{"index":0,"message_id":"00000000-0000-0000-0000-000000000000","transaction_id":"t","queueName":"q","status":"failed","error":"held"}]`)
 	_, counters := b.call("GET", "/metrics", "")
-	require.Contains(t, counters, `"messages":{"total":0,"rate":0}`)
+	require.Contains(t, counters, `"messages":{"total":0}`)
 	require.NotContains(t, b.log.String(), "level=ERROR", "nothing is broken")
 }
 

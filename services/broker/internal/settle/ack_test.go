@@ -288,11 +288,15 @@ func TestResults(t *testing.T) {
 		outcome store.AckOutcome
 		want    []wire.AckResult
 	}{
-		"released":       {store.AckOutcome{OK: true, Released: true}, all(func(r *wire.AckResult) { r.LeaseReleased = true })},
-		"kept":           {store.AckOutcome{OK: true}, all(func(*wire.AckResult) {})},
-		"dropped":        {store.AckOutcome{OK: true, Released: true, Dropped: true}, all(func(r *wire.AckResult) { r.LeaseReleased = true })},
-		"no such lease":  {store.AckOutcome{Error: "invalid or expired lease"}, all(func(r *wire.AckResult) { r.Success, r.Error = false, "invalid or expired lease" })},
-		"no such reader": {store.AckOutcome{Error: "consumer not found"}, all(func(r *wire.AckResult) { r.Success, r.Error = false, "consumer not found" })},
+		"released": {store.AckOutcome{OK: true, Released: true}, all(func(r *wire.AckResult) { r.LeaseReleased = true })},
+		"kept":     {store.AckOutcome{OK: true}, all(func(*wire.AckResult) {})},
+		"dropped":  {store.AckOutcome{OK: true, Released: true, Dropped: true}, all(func(r *wire.AckResult) { r.LeaseReleased = true })},
+		"no such lease": {store.AckOutcome{Code: wire.CodeLeaseLost, Error: "invalid or expired lease"}, all(func(r *wire.AckResult) {
+			r.Success, r.Code, r.Error = false, wire.CodeLeaseLost, "invalid or expired lease"
+		})},
+		"no such reader": {store.AckOutcome{Code: wire.CodeConsumerNotFound, Error: "consumer not found"}, all(func(r *wire.AckResult) {
+			r.Success, r.Code, r.Error = false, wire.CodeConsumerNotFound, "consumer not found"
+		})},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -316,14 +320,14 @@ func TestEachItemReportsItsOwnEffect(t *testing.T) {
 		items[i].Offset, items[i].HasOffset = int64(10*i), i > 5
 	}
 	require.Equal(t, []wire.AckResult{
-		{Index: 0, TransactionID: "a", Error: stale},
+		{Index: 0, TransactionID: "a", Code: wire.CodeAlreadyCommitted, Error: stale},
 		{Index: 1, TransactionID: "a", Success: true, Noop: true},
 		{Index: 2, TransactionID: "a", Success: true},
 		{Index: 3, TransactionID: "a", Success: true},
 		{Index: 4, TransactionID: "a", Success: true, Unapplied: true},
-		{Index: 5, TransactionID: "a", Error: unresolved},
-		{Index: 6, TransactionID: "a", Error: "invalid offset: the message at 60 has another transactionId"},
-		{Index: 7, TransactionID: "a", Error: "invalid offset: 70 is not in the leased batch"},
+		{Index: 5, TransactionID: "a", Code: wire.CodeUnknownMessage, Error: unresolved},
+		{Index: 6, TransactionID: "a", Code: wire.CodeInvalidOffset, Error: "invalid offset: the message at 60 has another transactionId"},
+		{Index: 7, TransactionID: "a", Code: wire.CodeInvalidOffset, Error: "invalid offset: 70 is not in the leased batch"},
 	}, b.ack(t, items...))
 }
 
@@ -433,8 +437,8 @@ func TestRejectedDeadLetterFailsItsItem(t *testing.T) {
 	rs := b.ack(t, item("head", pid1, wire.AckCompleted, "w"), item("poison", pid1, wire.AckDLQ, "w"), item("ghost", pid1, wire.AckDLQ, "w"))
 	require.Equal(t, []wire.AckResult{
 		{Index: 0, TransactionID: "head", Success: true},
-		{Index: 1, TransactionID: "poison", Error: "dlq rejected"},
-		{Index: 2, TransactionID: "ghost", Error: unresolved},
+		{Index: 1, TransactionID: "poison", Code: wire.CodeMessageUnreadable, Error: "dlq rejected"},
+		{Index: 2, TransactionID: "ghost", Code: wire.CodeUnknownMessage, Error: unresolved},
 	}, rs)
 	require.Empty(t, b.ended)
 }

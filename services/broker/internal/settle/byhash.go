@@ -72,7 +72,7 @@ func (s *Service) apply(ctx context.Context, deadline time.Time, batch []*attemp
 		case !a.out.Purged.Empty():
 			late = append(late, a)
 		case !a.out.OK:
-			a.g.reject(a.results, a.out.Error, a.out.Detail)
+			a.g.reject(a.results, a.out.Code, a.out.Error, a.out.Detail)
 			a.done(nil)
 		case a.out.DLQ:
 			dead = append(dead, a)
@@ -142,19 +142,19 @@ func (s *Service) storeDeadLetters(ctx context.Context, deadline time.Time, dead
 			Reason: DeadLetterReason(len(a.g.items), a.out.Effects.Head(), func(n int) *wire.AckItem { return &a.items[a.g.items[n]] }),
 		}
 	}
-	s.DeadLetters.FileAll(ctx, deadline, messages, func(i int, rejection string, err error) {
+	s.DeadLetters.FileAll(ctx, deadline, messages, func(i int, rejection Rejection, err error) {
 		a := dead[i]
-		a.out.Released = rejection == "" && err == nil
+		a.out.Released = rejection.None() && err == nil
 		a.g.accept(a.results, &a.out)
 		head := &a.results[a.g.items[a.out.Effects.Head()]]
 		if err != nil {
 			s.logFailure(ctx, "dead-letter", a.g, err)
-			a.g.err, rejection, head.Detail = err, dbcall.ErrorText(err), dbcall.Detail(err)
+			a.g.err, rejection, head.Detail = err, Rejection{wire.CodeUnavailable, dbcall.ErrorText(err)}, dbcall.Detail(err)
 		}
 		if head.DLQ = a.out.Released; head.DLQ {
 			s.Counters.DeadLettered()
 		} else { // the cursor has not moved
-			head.Success, head.Error, head.AckConsequence = false, rejection, wire.AckConsequence{}
+			head.Success, head.Code, head.Error, head.AckConsequence = false, rejection.Code, rejection.Text, wire.AckConsequence{}
 		}
 		s.conclude(a)
 		a.done(nil)

@@ -22,13 +22,21 @@ import (
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
-// Rejected is the error text for a message that cannot be dead-lettered because it is missing or
-// unreadable.
-const Rejected = "dlq rejected"
+// Rejection says why no dead letter was stored. It is zero if one was, or if the database failed.
+type Rejection struct {
+	Code wire.AckCode
+	Text string // for the client
+}
 
-// Gone is the result for a Poison with a Cause whose message retention has deleted. No dead letter
-// is stored, but the cursor has moved on.
-const Gone = "retention has deleted the message"
+// None reports whether r is zero.
+func (r Rejection) None() bool { return r == Rejection{} }
+
+var (
+	// Rejected is the result for a message that is missing or unreadable.
+	Rejected = Rejection{wire.CodeMessageUnreadable, "dlq rejected"}
+	// Gone is the result for a Poison with a Cause whose message retention has deleted. The cursor has moved on.
+	Gone = Rejection{wire.CodeUnknownMessage, "retention has deleted the message"}
+)
 
 // DefaultReason is stored if no acknowledgement gave a reason.
 const DefaultReason = "Retries exhausted"
@@ -77,10 +85,9 @@ func NewFiler(s FilerStore, r *segment.Reader, l *slog.Logger) *Filer {
 }
 
 // File stores one message as a dead letter and moves its cursor past it, retrying until the
-// deadline. It returns an error text for the client if the message was rejected, and an error if
-// the database failed.
-func (f *Filer) File(ctx context.Context, deadline time.Time, p Poison) (rejection string, err error) {
-	f.FileAll(ctx, deadline, []Poison{p}, func(_ int, text string, failure error) { rejection, err = text, failure })
+// deadline. It returns an error only if the database failed.
+func (f *Filer) File(ctx context.Context, deadline time.Time, p Poison) (rejection Rejection, err error) {
+	f.FileAll(ctx, deadline, []Poison{p}, func(_ int, r Rejection, failure error) { rejection, err = r, failure })
 	return rejection, err
 }
 
@@ -88,12 +95,12 @@ func (f *Filer) File(ctx context.Context, deadline time.Time, p Poison) (rejecti
 type pending struct {
 	store.DeadLetter
 	lost bool // the response to an attempt was lost
-	done func(rejection string, err error)
+	done func(rejection Rejection, err error)
 }
 
 // FileAll is File for many messages, which share transactions but succeed or fail independently. It
 // calls done once for each of them, as soon as its result is known.
-func (f *Filer) FileAll(ctx context.Context, deadline time.Time, messages []Poison, done func(i int, rejection string, err error)) {
+func (f *Filer) FileAll(ctx context.Context, deadline time.Time, messages []Poison, done func(i int, rejection Rejection, err error)) {
 	if len(messages) == 0 {
 		return
 	}
@@ -105,7 +112,7 @@ func (f *Filer) FileAll(ctx context.Context, deadline time.Time, messages []Pois
 	size := 0
 	dbcall.ReadSegments(ctx, deadline, f.store, spans, func(i int, segments []store.Segment, err error) {
 		if err != nil {
-			done(i, "", fmt.Errorf("read poison message: %w", err))
+			done(i, Rejection{}, fmt.Errorf("read poison message: %w", err))
 			return
 		}
 		dead, ok := f.build(ctx, messages[i], segments)
@@ -119,7 +126,7 @@ func (f *Filer) FileAll(ctx context.Context, deadline time.Time, messages []Pois
 			batch, size = nil, 0
 		}
 		size += len(dead.Payload)
-		batch = append(batch, &pending{DeadLetter: dead, done: func(rejection string, err error) { done(i, rejection, err) }})
+		batch = append(batch, &pending{DeadLetter: dead, done: func(rejection Rejection, err error) { done(i, rejection, err) }})
 	})
 	f.insert(ctx, deadline, batch)
 }
@@ -167,7 +174,7 @@ func (f *Filer) insert(ctx context.Context, deadline time.Time, batch []*pending
 			if err == nil {
 				f.insert(ctx, deadline, []*pending{p})
 			} else {
-				p.done("", fmt.Errorf("file poison message: %w", errors.Join(err, ctx.Err())))
+				p.done(Rejection{}, fmt.Errorf("file poison message: %w", errors.Join(err, ctx.Err())))
 			}
 		}
 		return
@@ -197,13 +204,13 @@ func settle(batch []*pending, outcomes []store.DLQOutcome, err error) (again []*
 		case sqlcall.Ambiguous(err) && (p.Worker != "" || p.Cause != ""):
 			p.lost, again = true, append(again, p)
 		case err != nil:
-			p.done("", fmt.Errorf("file poison message: %w", err))
+			p.done(Rejection{}, fmt.Errorf("file poison message: %w", err))
 		case !outcomes[i].OK && !p.lost:
-			p.done(outcomes[i].Error, nil)
+			p.done(Rejection{outcomes[i].Code, outcomes[i].Error}, nil)
 		case p.Gone:
 			p.done(Gone, nil)
 		default:
-			p.done("", nil)
+			p.done(Rejection{}, nil)
 		}
 	}
 	return again

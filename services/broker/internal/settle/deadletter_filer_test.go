@@ -150,7 +150,7 @@ func TestOutcomes(t *testing.T) {
 				c.prepare(f, &p)
 				rejection, err := filer.File(t.Context(), soon(), p)
 				require.ErrorIs(t, err, c.err)
-				require.Equal(t, c.rejection, rejection)
+				require.Equal(t, c.rejection, rejection.Text)
 				require.Len(t, f.deadLetters, c.deadLetters)
 			})
 		})

@@ -114,7 +114,7 @@ func TestForeignBatchIsSentWithItsHashes(t *testing.T) {
 
 	for committed, want := range []bool{false, true} {
 		b.store.fullErr = []error{context.DeadlineExceeded}
-		b.store.outcomes[pid1], b.store.committed = store.AckOutcome{Error: "invalid or expired lease"}, int64(committed)
+		b.store.outcomes[pid1], b.store.committed = store.AckOutcome{Code: wire.CodeLeaseLost, Error: "invalid or expired lease"}, int64(committed)
 		for _, r := range b.ack(t, one, two) {
 			require.Equal(t, want, r.Success, "the cursor resolves a lost response")
 		}
@@ -183,7 +183,7 @@ func TestRejectedBatchIsRetriedByHash(t *testing.T) {
 func TestLostResponseIsResolvedByReadingTheCursor(t *testing.T) {
 	t.Parallel()
 	lost := fmt.Errorf("ack batch: %w", context.DeadlineExceeded)
-	gone := store.AckOutcome{Error: "invalid or expired lease"}
+	gone := store.AckOutcome{Code: wire.CodeLeaseLost, Error: "invalid or expired lease"}
 	for name, c := range map[string]struct {
 		byHash    store.AckOutcome
 		committed int64
@@ -192,7 +192,7 @@ func TestLostResponseIsResolvedByReadingTheCursor(t *testing.T) {
 		"committed":            {gone, 7, wire.AckResult{TransactionID: "a", Success: true, LeaseReleased: true}},
 		"committed and passed": {gone, 12, wire.AckResult{TransactionID: "a", Success: true, LeaseReleased: true}},
 		"not committed":        {store.AckOutcome{OK: true, Released: true}, -1, wire.AckResult{TransactionID: "a", Success: true, LeaseReleased: true}},
-		"expired before":       {gone, 6, wire.AckResult{TransactionID: "a", Error: gone.Error}},
+		"expired before":       {gone, 6, wire.AckResult{TransactionID: "a", Code: gone.Code, Error: gone.Error}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -215,7 +215,7 @@ func TestFailedBatchFailsItsItemsAndCanBeRetried(t *testing.T) {
 	b := setup(t)
 	b.delivered(pid1, "w", 7, "a")
 	b.store.fullErr = []error{&pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}}
-	require.Equal(t, []wire.AckResult{{TransactionID: "a", Error: "data exception"}}, b.ack(t, item("a", pid1, wire.AckCompleted, "w")))
+	require.Equal(t, []wire.AckResult{{TransactionID: "a", Code: wire.CodeUnavailable, Error: "data exception"}}, b.ack(t, item("a", pid1, wire.AckCompleted, "w")))
 	require.True(t, done(b.ack(t, item("a", pid1, wire.AckCompleted, "w"))))
 	require.Len(t, b.store.full, 2)
 	require.Empty(t, b.store.calls)
@@ -284,7 +284,7 @@ func TestOverloadAfterAPartialCommitFailsOnlyTheRest(t *testing.T) {
 	b.delivered(pid1, "w", 7, "a")
 	b.svc.Batches = overloaded{}
 	rs := b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("x", pid2, wire.AckCompleted, "w"))
-	require.Equal(t, wire.AckResult{TransactionID: "a", Error: "overloaded"}, rs[0])
+	require.Equal(t, wire.AckResult{TransactionID: "a", Code: wire.CodeUnavailable, Error: "overloaded"}, rs[0])
 	require.True(t, rs[1].Success)
 	require.True(t, b.known(pid1, "w", "a"))
 

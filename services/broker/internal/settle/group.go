@@ -73,7 +73,7 @@ func split(items []wire.AckItem, results []wire.AckResult) []*group {
 			g.close()
 			id, err := queues.ParsePartitionID(it.PartitionID)
 			if err != nil {
-				g, results[i].Error = nil, err.Error()
+				g, results[i].Code, results[i].Error = nil, wire.CodeInvalidPartitionID, err.Error()
 				continue
 			}
 			key := groupKey{id, it.LeaseID, it.Group}
@@ -174,13 +174,14 @@ func (s *Service) giveUp(ctx context.Context, r *request, g *group, err error) {
 // abort fails every item of the group with err.
 func (g *group) abort(results []wire.AckResult, err error) {
 	g.err = err
-	g.reject(results, dbcall.ErrorText(err), dbcall.DetailAfter(g.unsure, err))
+	g.reject(results, wire.CodeUnavailable, dbcall.ErrorText(err), dbcall.DetailAfter(g.unsure, err))
 }
 
 // reject gives every item of the group the same error.
-func (g *group) reject(results []wire.AckResult, text, detail string) {
+func (g *group) reject(results []wire.AckResult, code wire.AckCode, text, detail string) {
 	for _, i := range g.items {
-		results[i].Success, results[i].Error, results[i].Detail = false, text, detail
+		r := &results[i]
+		r.Success, r.Code, r.Error, r.Detail = false, code, text, detail
 	}
 }
 
@@ -189,7 +190,7 @@ func (g *group) accept(results []wire.AckResult, out *store.AckReport) {
 	for n, i := range g.items {
 		r := &results[i]
 		effect := out.Effects.Of(n)
-		r.Error, r.Detail, r.AckConsequence = "", "", Consequence(&out.AckOutcome, effect)
+		r.Code, r.Error, r.Detail, r.AckConsequence = "", "", "", Consequence(&out.AckOutcome, effect)
 		switch effect {
 		case store.EffectApplied, store.EffectHead:
 		case store.EffectUnapplied:
@@ -197,13 +198,13 @@ func (g *group) accept(results []wire.AckResult, out *store.AckReport) {
 		case store.EffectNoop:
 			r.Noop = true
 		case store.EffectStale:
-			r.Error = textStale
+			r.Code, r.Error = wire.CodeAlreadyCommitted, textStale
 		case store.EffectMismatched:
-			r.Error = fmt.Sprintf(textMismatched, g.offsets[n])
+			r.Code, r.Error = wire.CodeInvalidOffset, fmt.Sprintf(textMismatched, g.offsets[n])
 		case store.EffectOutside:
-			r.Error = fmt.Sprintf(textOutside, g.offsets[n])
+			r.Code, r.Error = wire.CodeInvalidOffset, fmt.Sprintf(textOutside, g.offsets[n])
 		default:
-			r.Error = textLost
+			r.Code, r.Error = wire.CodeUnknownMessage, textLost
 		}
 		r.Success, r.LeaseReleased = r.Error == "", out.Released
 	}

@@ -39,7 +39,7 @@ func (s *Service) keepFailed(ctx context.Context, tenant uuid.UUID, items []wire
 	for i := range items {
 		r := &results[i]
 		// An item behind a failure of its own request comes again with that one.
-		noEffect := r.Unapplied && !r.LeaseReleased || !r.Success && r.Error != textNoCursor && (r.Error == "" || CodeOf(r.Error) != wire.CodeUnavailable)
+		noEffect := r.Unapplied && !r.LeaseReleased || !r.Success && r.Code != wire.CodeConsumerNotFound && r.Code != wire.CodeUnavailable
 		if items[i].Status != wire.AckCompleted && noEffect {
 			late, positions = append(late, items[i]), append(positions, i)
 		}
@@ -55,13 +55,13 @@ func (s *Service) keepFailed(ctx context.Context, tenant uuid.UUID, items []wire
 			err = dbcall.WhileLocked(ctx, deadline, func(ctx context.Context) error {
 				return s.keepGroup(ctx, deadline, g, late, func(i int) {
 					r := &results[positions[i]]
-					r.Success, r.DLQ, r.Unapplied, r.Error, r.Detail = true, true, false, "", ""
+					r.Success, r.DLQ, r.Unapplied, r.Code, r.Error, r.Detail = true, true, false, "", "", ""
 				})
 			})
 		}
 		for _, i := range g.items {
 			if r := &results[positions[i]]; err != nil && !r.DLQ {
-				r.Success, r.Unapplied, r.Error, r.Detail = false, false, dbcall.ErrorText(err), dbcall.Detail(err)
+				r.Success, r.Unapplied, r.Code, r.Error, r.Detail = false, false, wire.CodeUnavailable, dbcall.ErrorText(err), dbcall.Detail(err)
 			}
 		}
 	}
@@ -101,8 +101,8 @@ func (s *Service) keepGroup(ctx context.Context, deadline time.Time, g *group, i
 			})
 		}
 	}
-	s.DeadLetters.FileAll(ctx, deadline, messages, func(n int, rejection string, failure error) {
-		if err = cmp.Or(err, failure); rejection == "" && failure == nil {
+	s.DeadLetters.FileAll(ctx, deadline, messages, func(n int, rejection Rejection, failure error) {
+		if err = cmp.Or(err, failure); rejection.None() && failure == nil {
 			s.Counters.DeadLettered()
 			stored(positions[n])
 		}

@@ -93,7 +93,7 @@ func (s *Service) ownGroups(ctx context.Context, tenant uuid.UUID, results []wir
 	others, err := s.notOwned(ctx, tenant, len(groups), func(i int) uuid.UUID { return groups[i].partition })
 	return slices.DeleteFunc(groups, func(g *group) bool {
 		if others[g.partition] {
-			g.reject(results, textNoCursor, "")
+			g.reject(results, wire.CodeConsumerNotFound, textNoCursor, "")
 		}
 		return others[g.partition]
 	}), err

@@ -43,8 +43,8 @@ func TestForeignPartitionsReachNoPath(t *testing.T) {
 	results := b.ack(t, item("a", pid2, wire.AckCompleted, "theirs"), item("a", missing, wire.AckCompleted, "theirs"),
 		item("b", pid2, wire.AckDLQ, ""), item("c", pid1, wire.AckRetry, "ours"))
 	require.Equal(t, []wire.AckResult{
-		{Index: 0, TransactionID: "a", Error: "consumer not found"}, {Index: 1, TransactionID: "a", Error: "consumer not found"},
-		{Index: 2, TransactionID: "b", Error: "consumer not found"}, {Index: 3, TransactionID: "c", Success: true},
+		{Index: 0, TransactionID: "a", Code: wire.CodeConsumerNotFound, Error: "consumer not found"}, {Index: 1, TransactionID: "a", Code: wire.CodeConsumerNotFound, Error: "consumer not found"},
+		{Index: 2, TransactionID: "b", Code: wire.CodeConsumerNotFound, Error: "consumer not found"}, {Index: 3, TransactionID: "c", Success: true},
 	}, results)
 	require.Equal(t, [][]uuid.UUID{{pid2, missing, pid1}}, b.store.asked, "one query for the request")
 	require.Len(t, b.store.calls, 1)

@@ -147,11 +147,6 @@ func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest
 		_ = s.keepFailed(ctx, tenant, req.Items, results) // the error is in the results
 		err = unavailable(results, groups)
 	}
-	for i := range results {
-		if r := &results[i]; !r.Success {
-			r.Code = CodeOf(r.Error)
-		}
-	}
 	s.metrics.acknowledged(req.Items, results)
 	s.count(results, groups)
 	return results, err

@@ -13,7 +13,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -74,7 +73,6 @@ func (a *Routes) transaction(c *httpapi.Exchange) error {
 	if err != nil {
 		return rejectTransaction(c, err)
 	}
-	result.Code = settle.TransactionCode(&result)
 	return c.Respond(http.StatusOK, wire.AppendTxResponse(nil, result))
 }
 

@@ -160,11 +160,12 @@ func (s *Service) rejection(reason, text string) (wire.TxResponse, error) {
 
 // lost builds the response for a transaction whose required write was not applied.
 func (t *request) lost(p *store.KVPrecondition) wire.TxResponse {
-	ending := rolledBack
+	ending, code := rolledBack, wire.AckCode("")
 	if repeat, ok := errors.AsType[*store.TxRefused](p); ok {
-		ending = "; " + repeat.Text
+		ending, code = "; "+repeat.Text, repeat.Code
 	}
 	resp := t.rejected(wire.ReasonKVPrecondition, "a required kv operation was not applied"+ending)
+	resp.Code = code
 	resp.Lost = &wire.TxLost{Known: p.Known, Reason: p.Reason, Version: p.Version, Value: p.Value}
 	if p.Known {
 		resp.Lost.Index = len(t.req.Ops) + p.Index

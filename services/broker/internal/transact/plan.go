@@ -30,7 +30,7 @@ type request struct {
 	acks      [][]int // for each entry of tx.Acks, the positions of its operations
 	taken     []settle.Taken
 	kvTimers  *kvTimerOps // nil if there are no key or timer operations
-	rejection string      // set if planning found that the transaction cannot be submitted
+	rejection string      // set if an ack has an invalid partition id
 	until     time.Time   // deadline for retries
 	// unpackable is set if the payloads could not be encrypted after the database had asked for that.
 	unpackable error
@@ -272,14 +272,14 @@ func (t *request) storeDeadLetters(ctx context.Context, out *store.TransactionRe
 			})
 		}
 	}
-	t.DeadLetters.FileAll(ctx, time.Now().Add(deadLetterTimeout), messages, func(i int, rejection string, err error) {
+	t.DeadLetters.FileAll(ctx, time.Now().Add(deadLetterTimeout), messages, func(i int, rejection settle.Rejection, err error) {
 		p := &messages[i]
 		switch {
 		case err != nil:
 			t.Logger.WarnContext(ctx, "could not store the dead letter of a transaction; the next pop tries again",
 				slog.String(logging.KeyPartitionID, p.PartitionID.String()), slog.String(logging.KeyGroup, p.Group),
 				slog.Int64(logging.KeyOffset, p.Offset), logging.Err(err))
-		case rejection == "": // otherwise a pop has stored it first, or the message is gone
+		case rejection.None(): // otherwise a pop has stored it first, or the message is gone
 			t.Counters.DeadLettered()
 		}
 	})

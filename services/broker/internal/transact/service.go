@@ -142,6 +142,7 @@ func (s *Service) run(ctx context.Context, tenant uuid.UUID, producerSub string,
 		}
 		if stored {
 			resp.Reason, resp.Error, resp.Lost = wire.ReasonAckRejected, "QTXN ack failed: "+settle.TextOvertaken+rolledBack, nil
+			resp.Code = wire.CodeLeaseLost
 		}
 	}
 	return resp, err
@@ -174,7 +175,9 @@ func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub str
 		return wire.TxResponse{}, err
 	}
 	if t.rejection != "" {
-		return t.rejected(wire.ReasonAckRejected, t.rejection), nil
+		resp := t.rejected(wire.ReasonAckRejected, t.rejection)
+		resp.Code = wire.CodeInvalidPartitionID
+		return resp, nil
 	}
 	acked := make([]uuid.UUID, len(t.tx.Acks))
 	for i := range acked {
@@ -266,6 +269,7 @@ func (t *request) failed(ctx context.Context, err error) (wire.TxResponse, error
 		resp = t.lost(lost)
 	case errors.As(err, &rejected):
 		resp = t.rejected(rejected.Reason, rejected.Text)
+		resp.Code = rejected.Code
 	case errors.Is(err, ErrOverloaded), sqlcall.Suspended(err):
 		t.putBack()
 		return resp, err

@@ -64,7 +64,7 @@ func (s *Heads) Skip(ctx context.Context, at store.Scope, offset *int64) (Skippe
 		PartitionID: head.PartitionID, Group: at.Group, Offset: *head.Offset, Reason: reason, Cause: store.CauseSkip,
 	})
 	switch rejection {
-	case "", settle.Gone:
+	case settle.Rejection{}, settle.Gone:
 	case settle.Rejected:
 		return Skipped{}, &entry.Error{Kind: entry.KindConflict, Text: fmt.Sprintf("nothing was skipped: the message at offset %d cannot be read; seek past it instead", *head.Offset)}
 	default:
@@ -74,10 +74,10 @@ func (s *Heads) Skip(ctx context.Context, at store.Scope, offset *int64) (Skippe
 	if err != nil {
 		return Skipped{}, err
 	}
-	if rejection == "" {
+	if rejection.None() {
 		s.Counters.DeadLettered()
 	}
-	return Skipped{Offset: *head.Offset, DeadLettered: rejection == ""}, nil
+	return Skipped{Offset: *head.Offset, DeadLettered: rejection.None()}, nil
 }
 
 // announce continues if the client disconnects. A failure only delays pops until the next rescan, so

@@ -66,11 +66,7 @@ func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub strin
 		c.complete(&out)
 	}
 	resp = c.response(&out)
-	err = c.keepFailed(ctx, &req, &resp)
-	if resp.Code == store.StreamAckRejected {
-		resp.AckCode = settle.CodeOf(resp.Error)
-	}
-	return resp, err
+	return resp, c.keepFailed(ctx, &req, &resp)
 }
 
 // keepFailed stores a dead letter if a later ack has passed the message of a cycle that reports a failure, or whose writes
@@ -88,7 +84,7 @@ func (c *cycle) keepFailed(ctx context.Context, req *CycleRequest, resp *wire.Cy
 	case stored && resp.Success:
 		resp.Ack.DLQ = true
 	case stored:
-		resp.Code, resp.Error = store.StreamAckRejected, settle.TextOvertaken
+		resp.Code, resp.AckCode, resp.Error = store.StreamAckRejected, wire.CodeLeaseLost, settle.TextOvertaken
 	}
 	return c.failure(err)
 }
@@ -184,7 +180,7 @@ func (c *cycle) complete(out *store.CycleResult) {
 func (c *cycle) response(out *store.CycleResult) wire.CycleResponse {
 	resp := wire.CycleResponse{
 		Success: out.Code == "", QueryID: c.request.QueryID, PartitionID: c.request.PartitionID,
-		StateOps: out.StateOps, Pushes: []wire.SinkResult{}, Error: out.Error, Code: out.Code,
+		StateOps: out.StateOps, Pushes: []wire.SinkResult{}, Error: out.Error, Code: out.Code, AckCode: out.AckCode,
 	}
 	if out.Queue != "" {
 		resp.Queue = &out.Queue
