@@ -71,10 +71,10 @@ func TestAllProblemsAreReportedTogether(t *testing.T) {
   QUEEN_SYNC_ENABLED="perhaps": true/false, 1/0, yes/no or on/off (any case) is allowed
   QUEEN_MESH_PORT="70000": a whole number between 1 and 65535 is allowed
   QUEEN_SYNC_DEAD_THRESHOLD_MS="5999": at least twice QUEEN_SYNC_HEARTBEAT_MS (3000) is allowed
-  QUEEN_MESH_PEERS="not good": a comma separated list of host or host:port is allowed
-  QUEEN_MESH_PEERS="": a comma separated list of host or host:port is allowed
+  QUEEN_MESH_PEERS="not good": a comma separated list of host or host:port, with ports from 1 to 65535, is allowed
+  QUEEN_MESH_PEERS=":9": a comma separated list of host or host:port, with ports from 1 to 65535, is allowed
   QUEEN_MESH_BIND_ADDR="10.0.0.1:9": a host name or an IP address without a port (the port is QUEEN_MESH_PORT) is allowed
-  QUEEN_MESH_ADVERTISE_HOST="a b": host or host:port is allowed`)
+  QUEEN_MESH_ADVERTISE_HOST="a b": host or host:port, with a port from 1 to 65535, is allowed`)
 
 	clean(t, "QUEEN_SYNC_HEARTBEAT_MS", "3000", "QUEEN_SYNC_DEAD_THRESHOLD_MS", "6000")
 	require.NoError(t, config.Load(&got))
