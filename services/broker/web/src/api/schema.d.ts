@@ -422,7 +422,7 @@ export interface paths {
          *     from the last refresh of the statistics.
          *
          *     With `sort`, `name` or `after`, the response is one page, and all its values date from the
-         *     last refresh of the statistics. `limit`, `namespace` and `task` apply only to such a page.
+         *     last refresh of the statistics. Only then has `limit` a default and a maximum, and `offset` does not apply.
          */
         get: operations["listQueues"];
         put?: never;
@@ -1490,9 +1490,8 @@ export interface paths {
          * Show the current state and history of the installation
          * @description With a queue or a label, the points count only the matching messages.
          *
-         *     It has the fields that the original Queen's dashboard reads, with these differences. `queues` is an object of counts, series run oldest
-         *     first, and `messages.failed` is null. `avgEventLoopLagMs` and `maxEventLoopLagMs` are the latency of Go's scheduler, and `avgJobQueueSize`,
-         *     `maxJobQueueSize` and `backoffSize` are 0. Empty pops count as requests, and deliveries with `autoAck` as acknowledged.
+         *     Series run oldest first, and `messages.failed` is null. `avgEventLoopLagMs` and `maxEventLoopLagMs` are the latency of Go's scheduler.
+         *     Empty pops count as requests, and deliveries with `autoAck` as acknowledged.
          */
         get: operations["getStatus"];
         put?: never;
@@ -2514,26 +2513,6 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
-    "/api/v1/system/shared-state": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /**
-         * Show the shared state of brokers
-         * @description Constant except for the two flags, because brokers share nothing but the database.
-         */
-        get: operations["getSharedState"];
-        put?: never;
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
     "/api/v1/status/buffers": {
         parameters: {
             query?: never;
@@ -2648,23 +2627,6 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
-    "/internal/api/inter-instance/stats": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /** Show mesh statistics (alias) */
-        get: operations["getMeshStatsByOldName"];
-        put?: never;
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
     "/api/v1/findings": {
         parameters: {
             query?: never;
@@ -2753,7 +2715,7 @@ export interface paths {
         };
         /**
          * Show a few counters as JSON
-         * @description Totals since the start of the process. Fields that are always 0 are there for existing readers. The default of `JWT_SKIP_PATHS` opens this route.
+         * @description Totals since the start of the process. The default of `JWT_SKIP_PATHS` opens this route.
          */
         get: operations["counters"];
         put?: never;
@@ -4408,12 +4370,6 @@ export interface components {
             avgFreeSlots: number | null;
             minFreeSlots: number | null;
             jobsDone: number;
-            /** @constant */
-            avgJobQueueSize: 0;
-            /** @constant */
-            maxJobQueueSize: 0;
-            /** @constant */
-            backoffSize: 0;
         };
         StatusPoint: components["schemas"]["WorkerPoint"] & {
             /** @description The same as `pushMessages`. */
@@ -4624,27 +4580,6 @@ export interface components {
                 forwarded_per_second: components["schemas"]["GaugeFigures"];
                 local_per_second: components["schemas"]["GaugeFigures"];
                 received_per_second: components["schemas"]["GaugeFigures"];
-            };
-            threadpool: null;
-            shared_state: {
-                /** @constant */
-                enabled: false;
-                queue_config_cache: {
-                    /** @constant */
-                    size: 0;
-                    /** @constant */
-                    hits: 0;
-                    /** @constant */
-                    misses: 0;
-                };
-                transport: {
-                    /** @constant */
-                    sent: 0;
-                    /** @constant */
-                    received: 0;
-                    /** @constant */
-                    dropped: 0;
-                };
             };
         };
         GaugeFigures: {
@@ -6219,8 +6154,6 @@ export interface components {
                     totalBytes: number;
                     totalMB: number;
                     failoverCount: number;
-                    /** @constant */
-                    qos0Count: 0;
                 };
             };
         };
@@ -6244,8 +6177,6 @@ export interface components {
             suspended?: number;
             failed: number;
             dbHealthy: boolean;
-            /** @constant */
-            worker: 0;
         };
         Identity: {
             /** @description False if authentication is off. */
@@ -6261,36 +6192,14 @@ export interface components {
             queues?: string[];
             /** @description Whether the caller may read the routes that cover all tenants, such as `/api/v1/status`. */
             readsInstallation: boolean;
-            user_id: string;
-            email: string;
-            clusters: {
-                id: string;
-                slug: string;
-                tenant_slug: string;
-                cell_slug: string;
-                /** @constant */
-                status: "active";
-                /**
-                 * @description The first of `roles`.
-                 * @enum {string}
-                 */
-                role: "admin" | "read-write" | "read-only" | "write-only" | "";
-            }[];
-            acting_cluster: {
-                id: string;
-                slug: string;
-            };
-            act_cluster_header: string;
+            /** @description Whether the caller may also use the other routes that cover all tenants, such as the maintenance modes. */
             is_operator: boolean;
-            operator_enabled: boolean;
-            operator_live: boolean;
-            standalone: boolean;
         };
         SharedState: {
             /** @constant */
             enabled: false;
             /** @enum {string} */
-            reason: "no_peers" | "single_node_segments_broker";
+            reason: "no_peers";
             maintenance_mode: boolean;
             pop_maintenance_mode: boolean;
         };
@@ -6328,8 +6237,6 @@ export interface components {
             status: "healthy";
             /** @constant */
             database: "connected";
-            /** @constant */
-            engine: "segments-rust";
             version: string;
         };
         Unhealthy: {
@@ -6337,8 +6244,6 @@ export interface components {
             status: "unhealthy";
             /** @enum {unknown} */
             database: "disconnected" | "waiting for a synchronous standby";
-            /** @constant */
-            engine: "segments-rust";
             version: string;
         };
         Findings: {
@@ -6395,32 +6300,14 @@ export interface components {
             database: {
                 poolSize: number;
                 idleConnections: number;
-                /** @constant */
-                waitingRequests: 0;
             };
             memory: {
                 /** @description Bytes. */
                 rss: number;
-                /** @constant */
-                heapTotal: 0;
-                /** @constant */
-                heapUsed: 0;
-                /** @constant */
-                external: 0;
-                /** @constant */
-                arrayBuffers: 0;
-            };
-            cpu: {
-                /** @constant */
-                user: 0;
-                /** @constant */
-                system: 0;
             };
         };
         CounterTotal: {
             total: number;
-            /** @constant */
-            rate: 0;
         };
     };
     responses: {
@@ -7843,6 +7730,8 @@ export interface operations {
                 task?: components["parameters"]["task"];
                 /** @description Size of the page. */
                 limit?: components["parameters"]["limit"];
+                /** @description Number of rows to skip. */
+                offset?: components["parameters"]["offset"];
                 /** @description The `next` of the previous page. It cannot be combined with an offset. */
                 after?: components["parameters"]["after"];
             };
@@ -12312,30 +12201,6 @@ export interface operations {
             503: components["responses"]["SwitchNotStored"];
         };
     };
-    getSharedState: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description The state. */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["SharedState"];
-                };
-            };
-            401: components["responses"]["Unauthenticated"];
-            403: components["responses"]["Forbidden"];
-            500: components["responses"]["Failure"];
-            503: components["responses"]["NotAdmitted"];
-        };
-    };
     getBuffers: {
         parameters: {
             query?: never;
@@ -12485,22 +12350,6 @@ export interface operations {
             503: components["responses"]["NotAdmitted"];
         };
     };
-    getMeshStatsByOldName: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            200: components["responses"]["MeshStats"];
-            401: components["responses"]["Unauthenticated"];
-            403: components["responses"]["Forbidden"];
-            500: components["responses"]["Failure"];
-            503: components["responses"]["NotAdmitted"];
-        };
-    };
     getFindings: {
         parameters: {
             query?: {
@@ -12584,8 +12433,6 @@ export interface operations {
                     "application/json": {
                         /** @constant */
                         status: "ok";
-                        /** @constant */
-                        engine: "segments-rust";
                     };
                 };
             };
