@@ -74,3 +74,23 @@ AS $$
     SELECT f.r_ord, f.r_kind, f.r_start, f.r_high, f.r_bytes, f.r_base, f.r_end, f.r_created_at, f.r_key_id, f.r_blob
     FROM queen.log_fetch_v3(p_tenant, p_queues, p_partitions, p_offsets, NULL, p_max_bytes, p_first, p_bytes, p_memory, p_segments, p_replays) AS f
 $$;
+
+-- Probes one queue as log_probe_discovery_v1 probes those with some labels. It has no replacement.
+CREATE OR REPLACE FUNCTION queen.log_probe_queue_v1(
+    p_queue TEXT, p_group TEXT, p_tenant UUID, OUT r_pending BOOLEAN, OUT r_held BOOLEAN, OUT r_due_us BIGINT)
+LANGUAGE plpgsql STABLE
+SET jit = off
+AS $$
+DECLARE
+    v_now   TIMESTAMPTZ := statement_timestamp();
+    v_queue UUID;
+    v_until TIMESTAMPTZ;
+BEGIN
+    SELECT q.id, z.r_until INTO v_queue, v_until
+    FROM queen.queues AS q CROSS JOIN LATERAL queen.log_pauses_of_v1(q.id, q.has_pauses, p_group, v_now) AS z
+    WHERE q.tenant_id = p_tenant AND q.name = p_queue;
+    r_held := v_until IS NOT NULL;
+    r_pending := NOT r_held AND queen.log_has_pending_v1(p_queue, p_group, p_tenant);
+    r_due_us := CASE WHEN r_held THEN queen.log_wait_us_v1(v_until, v_now) ELSE queen.log_next_hold_end_v1(ARRAY[v_queue], p_group, v_now) END;
+END
+$$;

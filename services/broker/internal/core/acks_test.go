@@ -3,6 +3,7 @@ package core_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -201,6 +202,11 @@ func TestAckResponsesAreTheSameWithAndWithoutOptimizations(t *testing.T) {
 				push := item(queue, choose(t, "target", "a", "b"), fmt.Sprint("m", sent))
 				both("transaction", func(s *side) any {
 					resp, err := s.transact(broker, picks, "g", push)
+					if slices.ContainsFunc(picks, func(p ackPick) bool {
+						return s.batches[p.batch][0].Partition != s.batches[picks[0].batch][0].Partition
+					}) {
+						resp.Error = "" // it is that of the rejected ack with the lowest partition id, and ids are random
+					}
 					return []any{resp.Success, resp.Reason, resp.Error, resp.Results, err != nil}
 				})
 			case step == 8:

@@ -469,16 +469,19 @@ func TestDisconnectDoesNotInterruptAcks(t *testing.T) {
 
 func TestOverloadChangesNothing(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	for range 2 {
-		_, err := b.gate.Acquire(t.Context(), limits.ClassAck)
-		require.NoError(t, err)
-	}
-	_, err := b.svc.Ack(t.Context(), tenant, wire.AckRequest{Items: []wire.AckItem{item("a", pid1, wire.AckCompleted, "w")}})
-	require.ErrorIs(t, err, settle.ErrOverloaded)
-	require.Empty(t, b.store.calls)
-	_, err = b.svc.Extend(t.Context(), tenant, "w", 1, nil)
-	require.ErrorIs(t, err, settle.ErrOverloaded)
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t)
+		for range 2 {
+			_, err := b.gate.Acquire(t.Context(), limits.ClassAck)
+			require.NoError(t, err)
+		}
+		_, err := b.svc.Ack(t.Context(), tenant, wire.AckRequest{Items: []wire.AckItem{item("a", pid1, wire.AckCompleted, "w")}})
+		require.ErrorIs(t, err, settle.ErrOverloaded)
+		require.Empty(t, b.store.calls)
+		_, err = b.svc.Extend(t.Context(), tenant, "w", 1, nil)
+		require.ErrorIs(t, err, settle.ErrOverloaded)
+		time.Sleep(time.Minute) // let the pause after the search end
+	})
 }
 
 func TestExtend(t *testing.T) {
