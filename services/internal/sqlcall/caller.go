@@ -20,8 +20,8 @@ import (
 	"github.com/queenmq/queen/services/internal/pgdb"
 )
 
-// ErrNoTenant is the error of a call whose tenant is uuid.Nil.
-var ErrNoTenant = errors.New("no tenant given")
+// ErrNoTenant is the error of a call whose tenant is uuid.Nil, or whose Scope is incomplete.
+var ErrNoTenant = errors.New("no tenant or scope given")
 
 // Caller makes database calls. It is safe for concurrent use.
 type Caller struct {
@@ -49,18 +49,23 @@ func ForEach[Row any](db *pgdb.DB, rows []Row, tenant func(*Row) uuid.UUID) Call
 // ForAll returns a Caller for calls that cover all tenants, or none.
 func ForAll(db *pgdb.DB) Caller { return Caller{db: db} }
 
-// Scope is what a client may see in a list of queues, or of their contents.
+// Scope is what a client may see in a list of queues, or of their contents. It must come from WholeTenant or
+// SomeQueues, so that code which sets only the tenant fails instead of showing a limited caller all queues.
 type Scope struct {
 	Tenant uuid.UUID `json:"_tenant"` // procedures that take their filters as JSON know it by this name
-	// Queues is the regular expression that queen.listed_queues_v1 returns, or "" for all queues of the tenant.
-	Queues string `json:"-"`
+	queues string
+	chosen bool
 }
 
-// Within is For with a procedure that calls queen.listed_queues_v1.
+// WholeTenant returns the Scope of all queues of a tenant.
+func WholeTenant(tenant uuid.UUID) Scope { return SomeQueues(tenant, "") }
+
+// SomeQueues returns the Scope in which queen.listed_queues_v1 returns a regular expression.
+func SomeQueues(tenant uuid.UUID, pattern string) Scope { return Scope{tenant, pattern, true} }
+
+// Within is For with a procedure that calls queen.listed_queues_v1. Calls also fail with ErrNoTenant if s has no choice of queues.
 func Within(db *pgdb.DB, s Scope) Caller {
-	c := For(db, s.Tenant)
-	c.queues = s.Queues
-	return c
+	return Caller{db: db, noTenant: s.Tenant == uuid.Nil || !s.chosen, queues: s.queues}
 }
 
 // Confirmed returns the Caller for a client's write that may change nothing, such as a repeated one. PostgreSQL would not

@@ -55,13 +55,19 @@ func TestEveryCallOfAListingProcedureHasAScope(t *testing.T) {
 func TestAScopeAppliesToItsCallOnly(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
-	scope := sqlcall.Scope{Tenant: [16]byte{1}, Queues: "^orders$"}
+	scope := sqlcall.SomeQueues([16]byte{1}, "^orders$")
 	for _, c := range []struct {
 		caller sqlcall.Caller
 		want   string
-	}{{sqlcall.Within(db, scope), scope.Queues}, {sqlcall.For(db, scope.Tenant), ""}} {
+	}{{sqlcall.Within(db, scope), "^orders$"}, {sqlcall.For(db, scope.Tenant), ""}} {
 		var got string
 		require.NoError(t, c.caller.Row(t.Context(), "read the scope", `SELECT queen.listed_queues_v1()`, nil, &got))
 		require.Equal(t, c.want, got)
 	}
+}
+
+func TestATenantAloneIsNoScope(t *testing.T) {
+	t.Parallel()
+	_, err := sqlcall.Within(nil, sqlcall.Scope{Tenant: [16]byte{1}}).JSON(t.Context(), "list", `SELECT '[]'::jsonb`)
+	require.ErrorIs(t, err, sqlcall.ErrNoTenant)
 }

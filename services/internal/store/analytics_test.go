@@ -53,7 +53,7 @@ func TestQueueLagIsWeightedByPoppedMessages(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	from, _ := b.insertMinutes()
-	f := store.TimeseriesFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, From: from, To: from.Add(2 * time.Hour)} // five-minute buckets
+	f := store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(2 * time.Hour)} // five-minute buckets
 	point := func(queue string, popped float64, mean, longest any, at string) document {
 		return document{"queueName": queue, "popCount": popped, "avgLagMs": mean, "maxLagMs": longest, "bucketMinutes": 5.0, "bucketTime": "2026-05-01T12:0" + at + ":00.000Z"}
 	}
@@ -72,7 +72,7 @@ func TestQueueOpsAreCountedPerPoint(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	from, _ := b.insertMinutes()
-	f := store.TimeseriesFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, From: from, To: from.Add(2 * time.Hour)}
+	f := store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(2 * time.Hour)}
 	doc := read[document](t)(b.store.QueueOps(t.Context(), f))
 	require.Equal(t, document{"from": "2026-05-01T12:00:00.000Z", "to": "2026-05-01T14:00:00.000Z"}, doc["timeRange"])
 	require.Equal(t, 5.0, doc["bucketMinutes"])
@@ -100,7 +100,7 @@ func TestParkedPopsAreAveragedOverTheTimeThatHasPassed(t *testing.T) {
 	b.configure("q", `{}`, false)
 	b.exec(`INSERT INTO queen.queue_parked_replica (bucket_time, queue_id, hostname, parked_count)
 		SELECT date_trunc('minute', now()), q.id, h, n FROM queen.queues AS q, (VALUES ('one', 2), ('two', 0.5)) AS r (h, n)`)
-	doc := read[document](t)(b.store.QueueParkedReplicas(t.Context(), store.TimeseriesFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}}))
+	doc := read[document](t)(b.store.QueueParkedReplicas(t.Context(), store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant())}))
 	require.Equal(t, []any{document{"hostname": "one", "workerId": 0.0}, document{"hostname": "two", "workerId": 0.0}}, doc["replicas"])
 	series := doc["series"].([]any)
 	require.Len(t, series, 2)
@@ -111,7 +111,7 @@ func TestParkedPopsAreAveragedOverTheTimeThatHasPassed(t *testing.T) {
 
 	b.exec(`UPDATE queen.queue_parked_replica SET bucket_time = '2026-05-01T12:03:00Z'`)
 	at := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
-	doc = read[document](t)(b.store.QueueParkedReplicas(t.Context(), store.TimeseriesFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, From: at, To: at.Add(2 * time.Hour)}))
+	doc = read[document](t)(b.store.QueueParkedReplicas(t.Context(), store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: at, To: at.Add(2 * time.Hour)}))
 	require.Equal(t, 0.4, doc["series"].([]any)[0].(document)["parkedCount"], "two in one of five minutes")
 }
 
@@ -124,7 +124,7 @@ func TestWorkloadByLabel(t *testing.T) {
 		SELECT g, q.id, 'all', now() FROM queen.queues AS q, (VALUES ('a', 'g'), ('a', 'h'), ('c', 'g')) AS m (queue, g) WHERE q.name = m.queue`)
 	b.exec(`INSERT INTO queen.stats (stat_type, stat_key, queue_id, child_count, pending_messages, processing_messages, dead_letter_messages, retained_bytes)
 		SELECT 'queue', id, id, 2, 5, 3, 1, 100 FROM queen.queues WHERE name IN ('a', 'b')`)
-	f := store.TimeseriesFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, From: from, To: from.Add(9 * time.Minute)}
+	f := store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(9 * time.Minute)}
 	doc := read[document](t)(b.store.Workload(t.Context(), f))
 	require.Equal(t, "namespace", doc["groupBy"])
 	require.Len(t, doc["buckets"], 10)
@@ -157,7 +157,7 @@ func TestWorkloadByLabel(t *testing.T) {
 	require.Len(t, rows, 1)
 	require.Equal(t, []any{"a", "n", "t"}, []any{rows[0].(document)["key"], rows[0].(document)["namespace"], rows[0].(document)["task"]})
 	require.Equal(t, tenant, doc["tenant"], "whatever the names say")
-	require.Empty(t, read[document](t)(b.store.Workload(t.Context(), store.TimeseriesFilter{Scope: sqlcall.Scope{Tenant: uuid.New()}}))["rows"])
+	require.Empty(t, read[document](t)(b.store.Workload(t.Context(), store.TimeseriesFilter{Scope: sqlcall.WholeTenant(uuid.New())}))["rows"])
 }
 
 func TestErrorSignaturesReplaceVariableParts(t *testing.T) {
@@ -191,7 +191,7 @@ func TestDLQSignatures(t *testing.T) {
 			pid, []string{"g", "h"}[n%2], n, fmt.Sprintf("error %s %d", []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "a", "a", "b"}[n], n), 3)
 	}
 	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", error) VALUES ($1, 'g', 0, 'not of this queue')`, other)
-	f := store.SignatureFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, Queue: "q"}
+	f := store.SignatureFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Queue: "q"}
 	doc := read[document](t)(b.store.DLQSignatures(t.Context(), f))
 	require.Equal(t, []any{12.0, 12.0, "2026-05-01T23:55:00.000Z", "2026-05-02T00:06:00.000Z"}, []any{doc["rowsNow"], doc["sample"], doc["oldest"], doc["newest"]})
 	require.Len(t, doc["signatures"], 8)
@@ -220,7 +220,7 @@ func TestPartitionLiveness(t *testing.T) {
 		}
 	}
 	liveness := func(f store.LivenessFilter) (rows []any) {
-		f.Tenant = store.DefaultTenant()
+		f.Scope = sqlcall.WholeTenant(store.DefaultTenant())
 		doc := read[document](t)(b.store.PartitionLiveness(t.Context(), f))
 		requireMillis(t, doc["capturedAt"])
 		return doc["rows"].([]any)
@@ -252,7 +252,7 @@ func TestMessageVolume(t *testing.T) {
 		v := b.queued(fresh(queue, "p", i+1))
 		b.exec(`UPDATE queen.log_segments SET created_at = $3 WHERE partition_id = $1 AND base_offset = $2`, v.PartitionID, v.BaseOffset, from.Add(time.Duration(i)*30*time.Minute))
 	}
-	f := store.TimeseriesFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, From: from, To: from.Add(90 * time.Minute)}
+	f := store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(90 * time.Minute)}
 	point := func(at string, n float64) document { return document{"timestamp": at, "messages": n} }
 	require.Equal(t, document{
 		"interval": "hour", "from": "2026-05-01T10:30:00.000Z", "to": "2026-05-01T12:00:00.000Z",

@@ -217,7 +217,7 @@ func TestClockSetBackStopsNoReportOrPurge(t *testing.T) {
 	tenant := store.DefaultTenant()
 	b.queued(segment("q", "p", 1))
 	b.dateLogAhead("1 day")
-	list, err := b.store.ListMessages(t.Context(), store.MessageFilter{Scope: sqlcall.Scope{Tenant: tenant}, Limit: 10})
+	list, err := b.store.ListMessages(t.Context(), store.MessageFilter{Scope: sqlcall.WholeTenant(tenant), Limit: 10})
 	require.NoError(t, err)
 	require.Len(t, object(t, list)["messages"], 1)
 

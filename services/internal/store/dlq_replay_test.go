@@ -127,7 +127,7 @@ func TestPurgeSkipsLockedDeadLetters(t *testing.T) {
 	_, _ = b.withDeadLetter("q3", "g")
 	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT partition_id, 'g', 1 FROM queen.log_dlq WHERE id = $1`, id)
 	release := b.hold(`SELECT FROM queen.log_dlq WHERE id = $1 FOR UPDATE`, id)
-	f := store.DLQFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, Queue: "q"}
+	f := store.DLQFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Queue: "q"}
 	n, err := b.store.DLQPurge(t.Context(), f, 10)
 	require.NoError(t, err)
 	require.Equal(t, int64(1), n)

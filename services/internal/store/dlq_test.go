@@ -30,7 +30,7 @@ func TestDeadLettersAreListedNewestFirst(t *testing.T) {
 	b.letter(pid, "g", 1)
 	b.letter(pid, "g", 2)
 
-	doc, err := b.store.DLQMessages(t.Context(), store.DLQFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, Queue: "q"})
+	doc, err := b.store.DLQMessages(t.Context(), store.DLQFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Queue: "q"})
 	require.NoError(t, err)
 	out := object(t, doc)
 	require.Equal(t, map[string]any{"limit": 100.0, "offset": 0.0}, out["pagination"])
@@ -77,12 +77,12 @@ func TestDeadLetterFilters(t *testing.T) {
 		"the page":          {store.DLQFilter{Limit: 2}, []int{4, 3}},
 		"the second page":   {store.DLQFilter{Limit: 2, Offset: 2}, []int{2, 1}},
 		"an unknown queue":  {store.DLQFilter{Queue: "nope"}, []int{}},
-		"another tenant":    {store.DLQFilter{Scope: sqlcall.Scope{Tenant: foreign.Tenant}}, []int{5}},
-		"an unknown tenant": {store.DLQFilter{Scope: sqlcall.Scope{Tenant: uuid.New()}}, []int{}},
+		"another tenant":    {store.DLQFilter{Scope: sqlcall.WholeTenant(foreign.Tenant)}, []int{5}},
+		"an unknown tenant": {store.DLQFilter{Scope: sqlcall.WholeTenant(uuid.New())}, []int{}},
 	}
 	for name, c := range cases {
 		if c.filter.Tenant == uuid.Nil {
-			c.filter.Tenant = store.DefaultTenant()
+			c.filter.Scope = sqlcall.WholeTenant(store.DefaultTenant())
 		}
 		doc, err := b.store.DLQMessages(t.Context(), c.filter)
 		require.NoError(t, err, name)
@@ -113,7 +113,7 @@ func TestDeadLetterPageEndsAtByteLimit(t *testing.T) {
 	b.exec(`UPDATE queen.log_dlq SET payload = payload || jsonb_build_object('fill', repeat('ab', 500000))`)
 
 	var got []int
-	filter := store.DLQFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, Queue: "q", Limit: 1000}
+	filter := store.DLQFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Queue: "q", Limit: 1000}
 	doc, err := b.store.DLQMessages(t.Context(), filter)
 	for require.NoError(t, err); ; doc, err = b.store.DLQMessages(t.Context(), filter) {
 		require.NoError(t, err)
@@ -140,7 +140,7 @@ func TestDeadLetterPageEndsAtByteLimit(t *testing.T) {
 	}
 
 	b.exec(`UPDATE queen.log_dlq SET payload = jsonb_build_object('n', 16, 'fill', repeat('ab', 4300000)) WHERE (payload ->> 'n')::int = 16`)
-	doc, err = b.store.DLQMessages(t.Context(), store.DLQFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, Queue: "q", Limit: 1000})
+	doc, err = b.store.DLQMessages(t.Context(), store.DLQFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Queue: "q", Limit: 1000})
 	require.NoError(t, err)
 	require.EqualValues(t, 1, object(t, doc)["total"], "the first is shown whatever it takes")
 }
@@ -169,7 +169,7 @@ func TestDeadLetterPayloadsAreShownAsTheyAreStored(t *testing.T) {
 		require.NoError(t, err, p.pushed)
 		require.True(t, out.OK, "%s: %s", p.pushed, out.Error)
 	}
-	doc, err := b.store.DLQMessages(t.Context(), store.DLQFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}})
+	doc, err := b.store.DLQMessages(t.Context(), store.DLQFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant())})
 	require.NoError(t, err)
 	var page struct {
 		Messages []struct{ Data json.RawMessage }

@@ -52,21 +52,21 @@ func BenchmarkGroups(b *testing.B) {
 	}
 	b.Run("list", func(b *testing.B) {
 		for b.Loop() {
-			_, err := st.Groups(b.Context(), sqlcall.Scope{Tenant: tenant})
+			_, err := st.Groups(b.Context(), sqlcall.WholeTenant(tenant))
 			require.NoError(b, err)
 		}
 	})
 	for name, seconds := range map[string]int{"lagging by an hour": 3600, "lagging by a week": 7 * 86400} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				_, err := st.LaggingLanes(b.Context(), sqlcall.Scope{Tenant: tenant}, seconds, 1000)
+				_, err := st.LaggingLanes(b.Context(), sqlcall.WholeTenant(tenant), seconds, 1000)
 				require.NoError(b, err)
 			}
 		})
 	}
 	b.Run("10000 details", func(b *testing.B) {
 		for b.Loop() {
-			_, err := st.GroupDetails(b.Context(), sqlcall.Scope{Tenant: tenant}, store.GroupPage{Group: "half", Limit: 10_000})
+			_, err := st.GroupDetails(b.Context(), sqlcall.WholeTenant(tenant), store.GroupPage{Group: "half", Limit: 10_000})
 			require.NoError(b, err)
 		}
 	})

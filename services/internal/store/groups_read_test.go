@@ -54,13 +54,13 @@ func TestGroupListingsAreScopedToTenant(t *testing.T) {
 	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = now() - interval '2 hours'`)
 	foreign := uuid.New()
 	for tenant, want := range map[uuid.UUID]int{store.DefaultTenant(): 1, foreign: 0} {
-		doc, err := b.store.Groups(t.Context(), sqlcall.Scope{Tenant: tenant})
+		doc, err := b.store.Groups(t.Context(), sqlcall.WholeTenant(tenant))
 		require.NoError(t, err)
 		require.Len(t, elementsOf(t, doc), want)
-		doc, err = b.store.LaggingLanes(t.Context(), sqlcall.Scope{Tenant: tenant}, 0, 10)
+		doc, err = b.store.LaggingLanes(t.Context(), sqlcall.WholeTenant(tenant), 0, 10)
 		require.NoError(t, err)
 		require.Len(t, elementsOf(t, doc), want)
-		doc, err = b.store.GroupDetails(t.Context(), sqlcall.Scope{Tenant: tenant}, store.GroupPage{Group: "g", Limit: 10})
+		doc, err = b.store.GroupDetails(t.Context(), sqlcall.WholeTenant(tenant), store.GroupPage{Group: "g", Limit: 10})
 		require.NoError(t, err)
 		require.Len(t, object(t, doc), want)
 	}
@@ -82,7 +82,7 @@ func TestGroupStates(t *testing.T) {
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, total_consumed) VALUES
 		($1, 'behind', 3, 4), ($1, 'done', 7, 8), ($1, 'never', 7, 0)`, pid)
 	states := func() map[string]any {
-		doc, err := b.store.Groups(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()})
+		doc, err := b.store.Groups(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()))
 		require.NoError(t, err)
 		found := map[string]any{}
 		for _, e := range elementsOf(t, doc) {

@@ -510,7 +510,7 @@ func TestKVNamespaces(t *testing.T) {
 	b := setup(t)
 	b.exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at) VALUES
 		('b', 'k', '1', 1, now() - INTERVAL '1 day'), ('b', 'l', '1', 2, NULL), ('a-', 'k', '1', 3, NULL), ('a.', 'k', '1', 4, NULL)`)
-	doc, err := b.store.KVNamespaces(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()})
+	doc, err := b.store.KVNamespaces(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()))
 	require.NoError(t, err)
 	require.JSONEq(t, `[{"namespace":"a-","keys":1},{"namespace":"a.","keys":1},{"namespace":"b","keys":2}]`, string(doc))
 }

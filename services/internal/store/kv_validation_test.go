@@ -256,7 +256,7 @@ func TestKVTenantsAreIsolated(t *testing.T) {
 	page, err := b.store.KVList(t.Context(), other, store.KVPage{Namespace: "n"})
 	require.NoError(t, err)
 	require.Empty(t, object(t, page)["rows"])
-	names, err := b.store.KVNamespaces(t.Context(), sqlcall.Scope{Tenant: other})
+	names, err := b.store.KVNamespaces(t.Context(), sqlcall.WholeTenant(other))
 	require.NoError(t, err)
 	require.JSONEq(t, `[]`, string(names))
 	require.Equal(t, true, b.kv(getOp("k"))[0]["found"])

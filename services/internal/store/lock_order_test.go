@@ -309,7 +309,7 @@ func (s *swarm) redrive(ctx context.Context) error {
 	if err := s.deadLetters(ctx); err != nil {
 		return err
 	}
-	f := store.RedriveFilter{DLQFilter: store.DLQFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, Queue: s.queue()}, ToQueue: s.queue()}
+	f := store.RedriveFilter{DLQFilter: store.DLQFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Queue: s.queue()}, ToQueue: s.queue()}
 	plan, err := s.store.RedrivePlan(ctx, f, 5)
 	if err != nil || len(plan.Messages) == 0 {
 		return err
@@ -340,7 +340,7 @@ func (s *swarm) deadLetters(ctx context.Context) error {
 		case 0:
 			_, err = s.store.DLQDelete(ctx, tenant, b.PartitionID, "t")
 		case 1:
-			_, err = s.store.DLQPurge(ctx, store.DLQFilter{Scope: sqlcall.Scope{Tenant: tenant}, Queue: s.queue()}, 10)
+			_, err = s.store.DLQPurge(ctx, store.DLQFilter{Scope: sqlcall.WholeTenant(tenant), Queue: s.queue()}, 10)
 		case 2:
 			_, err = s.replayed(ctx, tenant, filed.ID, s.queue(), hash(rand.Uint64()))
 		}

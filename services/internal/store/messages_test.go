@@ -41,7 +41,7 @@ func (l listed) places() []string {
 func (b *bench) list(f store.MessageFilter) listed {
 	b.t.Helper()
 	if f.Tenant == uuid.Nil {
-		f.Tenant = store.DefaultTenant()
+		f.Scope = sqlcall.WholeTenant(store.DefaultTenant())
 	}
 	doc, err := b.store.ListMessages(b.t.Context(), f)
 	require.NoError(b.t, err)
@@ -61,7 +61,7 @@ func TestListedMessageFields(t *testing.T) {
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at) VALUES
 		($1, '__QUEUE_MODE__', -1, '2999-01-01Z'), ($1, 'a', 0, NULL), ($1, 'b', -1, NULL)`, pid)
 	doc, err := b.store.ListMessages(t.Context(), store.MessageFilter{
-		Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, From: time.Date(2026, 5, 1, 10, 0, 0, 0, time.UTC), To: time.Date(2026, 5, 1, 10, 0, 0, 0, time.UTC),
+		Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: time.Date(2026, 5, 1, 10, 0, 0, 0, time.UTC), To: time.Date(2026, 5, 1, 10, 0, 0, 0, time.UTC),
 	})
 	require.NoError(t, err)
 	out := object(t, doc)
@@ -148,7 +148,7 @@ func TestListingsOfManyQueuesMatchTableScan(t *testing.T) {
 		SELECT p.id, 'g', CASE WHEN q.name = 'q7' THEN -1 ELSE 1 END, CASE WHEN q.name = 'q7' AND p.name = 'p3' THEN now() + INTERVAL '1 hour' END
 		FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id`)
 	for status, most := range map[string]int{"": 50, "completed": 50, "pending": 6, "processing": 2} {
-		f := store.MessageFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, Status: status, Limit: 50}
+		f := store.MessageFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Status: status, Limit: 50}
 		want := b.plain(f)
 		require.Equal(t, want[:most], b.list(f).places(), "%q", status)
 	}
@@ -198,7 +198,7 @@ func (b *bench) fill(r *rand.Rand) {
 func randomFilter(r *rand.Rand) store.MessageFilter {
 	pick := func(values ...string) string { return values[r.IntN(len(values))] }
 	f := store.MessageFilter{
-		Scope: sqlcall.Scope{Tenant: store.DefaultTenant()},
+		Scope: sqlcall.WholeTenant(store.DefaultTenant()),
 		Queue: pick("", "", "n0.q0", "n1.q1", "n0.q2"), Partition: pick("", "", "p1", "p2"), Namespace: pick("", "", "n0"), Task: pick("", "", "q1"),
 		Status: pick("", "", "pending", "processing", "completed", "dead_letter"),
 	}
@@ -277,7 +277,7 @@ func TestThePartitionsOfAPageAreBounded(t *testing.T) {
 		b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset) SELECT q.id, 'l' || i, 0 FROM queen.queues AS q CROSS JOIN generate_series(1, $1::int) AS i
 			ON CONFLICT DO NOTHING`, n)
 	}
-	f := store.MessageFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, To: time.Now().Add(-20 * time.Minute)}
+	f := store.MessageFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), To: time.Now().Add(-20 * time.Minute)}
 	partitions(16383)
 	require.Len(t, b.list(f).Messages, 1)
 	partitions(16384)

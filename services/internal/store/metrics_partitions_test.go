@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/schema"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -137,7 +138,7 @@ func (b *metricsBench) history(partition any, kind string, at time.Time, message
 
 func (b *metricsBench) series(f store.TimeseriesFilter) string {
 	b.t.Helper()
-	f.Tenant = store.DefaultTenant()
+	f.Scope = sqlcall.WholeTenant(store.DefaultTenant())
 	doc, err := b.store.RetentionTimeseries(b.t.Context(), f)
 	require.NoError(b.t, err)
 	return string(doc)

@@ -381,7 +381,7 @@ func TestSystemMetricsHaveForwardingOnlyWhereItWasReported(t *testing.T) {
 	_, err := b.store.FlushMetrics(t.Context(), &f)
 	require.NoError(t, err)
 
-	text, err := b.store.SystemMetrics(t.Context(), store.TimeseriesFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}})
+	text, err := b.store.SystemMetrics(t.Context(), store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant())})
 	require.NoError(t, err)
 	var got struct {
 		Replicas []struct {

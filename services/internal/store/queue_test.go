@@ -303,7 +303,7 @@ func TestListQueues(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	list := func(tenant uuid.UUID) []any {
-		doc, err := b.store.ListQueues(t.Context(), sqlcall.Scope{Tenant: tenant}, store.QueueList{})
+		doc, err := b.store.ListQueues(t.Context(), sqlcall.WholeTenant(tenant), store.QueueList{})
 		require.NoError(t, err)
 		return object(t, doc)["queues"].([]any)
 	}
@@ -343,7 +343,7 @@ func TestListQueuesReportsKeyAndTimerUsage(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	list := func(tenant uuid.UUID) string {
-		doc, err := b.store.ListQueues(t.Context(), sqlcall.Scope{Tenant: tenant}, store.QueueList{})
+		doc, err := b.store.ListQueues(t.Context(), sqlcall.WholeTenant(tenant), store.QueueList{})
 		require.NoError(t, err)
 		return string(doc)
 	}
@@ -462,7 +462,7 @@ func TestListQueuesFromTheLastRefresh(t *testing.T) {
 	b.measure(10)
 	b.push(segment("q", "r", 1, 2, 3))
 	list := func(cached bool) document {
-		doc, err := b.store.ListQueues(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()}, store.QueueList{Cached: cached})
+		doc, err := b.store.ListQueues(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), store.QueueList{Cached: cached})
 		return read[document](t)(doc, err)["queues"].([]any)[0].(document)
 	}
 	require.Equal(t, []any{2.0, document{"segments": 2.0, "messages": 5.0}}, []any{list(false)["partitions"], list(false)["segments"]})

@@ -96,7 +96,7 @@ func TestReadersShowRefreshedStatistics(t *testing.T) {
 	}
 	list := func(f store.StatusFilter) (names []string, first map[string]any) {
 		t.Helper()
-		f.Tenant = store.DefaultTenant()
+		f.Scope = sqlcall.WholeTenant(store.DefaultTenant())
 		out := read(b.store.StatusQueues(t.Context(), f))
 		require.Equal(t, map[string]any{"limit": float64(max(f.Limit, 0) + map[bool]int{true: 100}[f.Limit == 0]), "offset": float64(f.Offset)}, out["pagination"])
 		names = []string{}
@@ -137,9 +137,9 @@ func TestReadersShowRefreshedStatistics(t *testing.T) {
 	group := func(key, label string, queues, partitions, total, pending float64) map[string]any {
 		return map[string]any{key: label, "queues": queues, "partitions": partitions, "messages": map[string]any{"total": total, "pending": pending}}
 	}
-	require.Equal(t, map[string]any{"namespaces": []any{group("namespace", "n", 2, 2, 9, 6)}}, read(b.store.Namespaces(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()})))
-	require.Equal(t, map[string]any{"tasks": []any{group("task", "t", 1, 2, 9, 6), group("task", "u", 1, 0, 0, 0)}}, read(b.store.Tasks(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()})))
-	require.Equal(t, map[string]any{"namespaces": []any{}}, read(b.store.Namespaces(t.Context(), sqlcall.Scope{Tenant: uuid.New()})))
+	require.Equal(t, map[string]any{"namespaces": []any{group("namespace", "n", 2, 2, 9, 6)}}, read(b.store.Namespaces(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()))))
+	require.Equal(t, map[string]any{"tasks": []any{group("task", "t", 1, 2, 9, 6), group("task", "u", 1, 0, 0, 0)}}, read(b.store.Tasks(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()))))
+	require.Equal(t, map[string]any{"namespaces": []any{}}, read(b.store.Namespaces(t.Context(), sqlcall.WholeTenant(uuid.New()))))
 
 	out := read(b.statsOverview(t.Context(), store.DefaultTenant()))
 	require.Equal(t, []any{2.0, 2.0, 1.0, 2.0}, []any{out["queues"], out["partitions"], out["namespaces"], out["tasks"]})

@@ -12,7 +12,7 @@ import (
 // deadLetterSummary returns the deadLetterQueue member of the status.
 func (b *bench) deadLetterSummary() document {
 	b.t.Helper()
-	return read[document](b.t)(b.store.Status(b.t.Context(), store.TimeseriesFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}}))["deadLetterQueue"].(document)
+	return read[document](b.t)(b.store.Status(b.t.Context(), store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant())}))["deadLetterQueue"].(document)
 }
 
 func errorCount(text string, n float64) any { return document{"error": text, "count": n} }

@@ -23,7 +23,7 @@ func streamQuery(name, hash string) store.StreamQuery {
 // streams registers, resets and deletes queries, and commits cycles whose sinks are other cycles' sources.
 func (s *swarm) streams(ctx context.Context) error {
 	tenant, name := store.DefaultTenant(), oneOf("x", "y")
-	q, err := s.store.RegisterStreamQuery(ctx, sqlcall.Scope{Tenant: tenant}, streamQuery(name, oneOf("1", "1", "1", "2")))
+	q, err := s.store.RegisterStreamQuery(ctx, sqlcall.WholeTenant(tenant), streamQuery(name, oneOf("1", "1", "1", "2")))
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (s *swarm) streams(ctx context.Context) error {
 		}
 	}
 	if rand.IntN(8) == 0 {
-		_, _, err = s.store.DeleteStreamQuery(ctx, sqlcall.Scope{Tenant: tenant}, name)
+		_, _, err = s.store.DeleteStreamQuery(ctx, sqlcall.WholeTenant(tenant), name)
 	}
 	return err
 }
@@ -70,7 +70,7 @@ func (b *bench) duringCycle(t *testing.T, query, partition uuid.UUID, during fun
 func TestStreamResetAndCleanupRespectARunningCycle(t *testing.T) {
 	t.Parallel()
 	b, tenant := setup(t), store.DefaultTenant()
-	q, err := b.store.RegisterStreamQuery(t.Context(), sqlcall.Scope{Tenant: tenant}, streamQuery("x", "1"))
+	q, err := b.store.RegisterStreamQuery(t.Context(), sqlcall.WholeTenant(tenant), streamQuery("x", "1"))
 	require.NoError(t, err)
 	var partition uuid.UUID
 	b.exec(`SELECT queen.log_provision_v1(ARRAY[$1::uuid], '{q}', '{p}')`, tenant)
@@ -81,7 +81,7 @@ func TestStreamResetAndCleanupRespectARunningCycle(t *testing.T) {
 		require.Zero(t, b.count(cleanup), "the partition is about to have state")
 		var reset errgroup.Group
 		reset.Go(func() error {
-			return failure(b.store.RegisterStreamQuery(t.Context(), sqlcall.Scope{Tenant: tenant}, streamQuery("x", "2")))
+			return failure(b.store.RegisterStreamQuery(t.Context(), sqlcall.WholeTenant(tenant), streamQuery("x", "2")))
 		})
 		require.Eventually(t, func() bool {
 			return b.count(`SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'`) == 1
@@ -101,7 +101,7 @@ func TestConcurrentStreamRegistrationsKeepTheCapAndCreateOnce(t *testing.T) {
 	var all errgroup.Group
 	for i := range results {
 		all.Go(func() (err error) {
-			results[i], err = b.store.RegisterStreamQuery(t.Context(), sqlcall.Scope{Tenant: tenant}, streamQuery("abcd"[i%4:i%4+1], "1"))
+			results[i], err = b.store.RegisterStreamQuery(t.Context(), sqlcall.WholeTenant(tenant), streamQuery("abcd"[i%4:i%4+1], "1"))
 			return err
 		})
 	}
@@ -136,7 +136,7 @@ func TestStreamCyclesKeepTheLockOrder(t *testing.T) {
 func TestStreamKeyLookupsDoNotScanThePartition(t *testing.T) {
 	t.Parallel()
 	b, tenant := setup(t), store.DefaultTenant()
-	q, err := b.store.RegisterStreamQuery(t.Context(), sqlcall.Scope{Tenant: tenant}, streamQuery("x", "1"))
+	q, err := b.store.RegisterStreamQuery(t.Context(), sqlcall.WholeTenant(tenant), streamQuery("x", "1"))
 	require.NoError(t, err)
 	partition := uuid.New()
 	const lookups = `SELECT queen.streams_apply_state_v1($1, $2, '[{"type": "delete", "key": "missing", "expected_version": 0}]'),

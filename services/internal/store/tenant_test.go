@@ -130,7 +130,7 @@ func TestDefaultTenantUnderTenancy(t *testing.T) {
 	const on, off = true, false
 	observe := func(tenancy bool) (queues, tracedMissing any) {
 		trace := store.Trace{Tenant: store.DefaultTenant(), Tenancy: tenancy, PartitionID: uuid.NewString(), TransactionID: "t", Data: json.RawMessage(`1`)}
-		return read[document](t)(b.store.Overview(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()}, tenancy))["queues"], read[document](t)(b.store.RecordTrace(t.Context(), trace))["success"]
+		return read[document](t)(b.store.Overview(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), tenancy))["queues"], read[document](t)(b.store.RecordTrace(t.Context(), trace))["success"]
 	}
 	expect := func(tenancy bool, queues float64, tracedMissing bool) {
 		t.Helper()

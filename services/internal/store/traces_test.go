@@ -96,7 +96,7 @@ func TestTracesByName(t *testing.T) {
 	b.trace(0, store.Trace{Tenant: foreign.Tenant, PartitionID: other.String(), TransactionID: "tx", Names: []string{"flow"}})
 	b.trace(0, store.Trace{PartitionID: uuid.NewString(), TransactionID: "tx", Names: []string{"flow", "lost"}})
 
-	doc, err := b.store.TracesByName(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()}, "flow", store.PageArgs{Limit: 2, Offset: 1})
+	doc, err := b.store.TracesByName(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), "flow", store.PageArgs{Limit: 2, Offset: 1})
 	require.NoError(t, err)
 	out := object(t, doc)
 	require.EqualValues(t, 5, out["total"], "all of the tenant's")
@@ -112,7 +112,7 @@ func TestTracesByName(t *testing.T) {
 	var all []string
 	for page := (store.PageArgs{Limit: 2}); ; {
 		var part []string
-		part, page.After = shown(t, first(b.store.TracesByName(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()}, "flow", page)), nil, "traces", "id")
+		part, page.After = shown(t, first(b.store.TracesByName(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), "flow", page)), nil, "traces", "id")
 		all = append(all, part...)
 		if page.After == "" {
 			break
@@ -121,7 +121,7 @@ func TestTracesByName(t *testing.T) {
 	require.ElementsMatch(t, ids, all, "page tokens list each trace once")
 	require.ElementsMatch(t, ids[:2], all[:2], "oldest first")
 
-	doc, err = b.store.TracesByName(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()}, "nothing", store.PageArgs{Limit: 2})
+	doc, err = b.store.TracesByName(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), "nothing", store.PageArgs{Limit: 2})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"traces":[],"total":0,"pagination":{"limit":2,"offset":0}}`, string(doc))
 }
@@ -141,7 +141,7 @@ func TestTracePageEndsAtByteLimit(t *testing.T) {
 			return b.store.MessageTraces(t.Context(), store.DefaultTenant(), pid, "tx", page)
 		},
 		"by name": func(page store.PageArgs) (json.RawMessage, error) {
-			return b.store.TracesByName(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()}, "flow", page)
+			return b.store.TracesByName(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), "flow", page)
 		},
 	} {
 		page := store.PageArgs{Limit: 1000}
@@ -163,7 +163,7 @@ func TestTraceNames(t *testing.T) {
 	b.trace(7, store.Trace{PartitionID: pid.String(), TransactionID: "b", Names: []string{"often", "as late", "dotted.name"}})
 	b.trace(8, store.Trace{PartitionID: uuid.NewString(), TransactionID: "b", Names: []string{"lost"}})
 
-	doc, err := b.store.TraceNames(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()}, store.PageArgs{Limit: 50})
+	doc, err := b.store.TraceNames(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), store.PageArgs{Limit: 50})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"trace_names":[
 		{"trace_name":"as late","trace_count":1,"message_count":1,"last_seen":"2026-05-01T10:00:07.000Z"},
@@ -175,14 +175,14 @@ func TestTraceNames(t *testing.T) {
 	var all []string
 	for page := (store.PageArgs{Limit: 1}); ; {
 		var part []string
-		part, page.After = shown(t, first(b.store.TraceNames(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()}, page)), nil, "trace_names", "trace_name")
+		part, page.After = shown(t, first(b.store.TraceNames(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), page)), nil, "trace_names", "trace_name")
 		all = append(all, part...)
 		if page.After == "" {
 			break
 		}
 	}
 	require.Equal(t, []string{"as late", "dotted.name", "often", "old"}, all)
-	some, _ := shown(t, first(b.store.TraceNames(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()}, store.PageArgs{Limit: 2, Offset: 1})), nil, "trace_names", "trace_name")
+	some, _ := shown(t, first(b.store.TraceNames(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), store.PageArgs{Limit: 2, Offset: 1})), nil, "trace_names", "trace_name")
 	require.Equal(t, []string{"dotted.name", "often"}, some)
 }
 
@@ -222,16 +222,16 @@ func TestInvalidPageTokensAreRejected(t *testing.T) {
 		page := store.PageArgs{Limit: 1, After: mark}
 		for name, err := range map[string]error{
 			"traces":   second(b.store.MessageTraces(t.Context(), store.DefaultTenant(), pid, "t", page)),
-			"by name":  second(b.store.TracesByName(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()}, "t", page)),
-			"letters":  second(b.store.DLQMessages(t.Context(), store.DLQFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, After: mark})),
-			"messages": second(b.store.ListMessages(t.Context(), store.MessageFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}, After: mark})),
+			"by name":  second(b.store.TracesByName(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), "t", page)),
+			"letters":  second(b.store.DLQMessages(t.Context(), store.DLQFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), After: mark})),
+			"messages": second(b.store.ListMessages(t.Context(), store.MessageFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), After: mark})),
 		} {
 			var rejected *store.BrowseRefused
 			require.ErrorAs(t, err, &rejected, "%s: %s", name, mark)
 			require.Equal(t, `after must be the "next" of an earlier page`, rejected.Text)
 		}
 	}
-	require.Error(t, second(b.store.TraceNames(t.Context(), sqlcall.Scope{Tenant: store.DefaultTenant()}, store.PageArgs{Limit: 1, After: "nodot"})))
+	require.Error(t, second(b.store.TraceNames(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), store.PageArgs{Limit: 1, After: "nodot"})))
 }
 
 func second(_ json.RawMessage, err error) error { return err }

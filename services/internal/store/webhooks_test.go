@@ -173,7 +173,7 @@ func TestListWebhooksPagesByQueueAndGroup(t *testing.T) {
 	}
 	list := func(tenant uuid.UUID, queue string, limit int) (names []string) {
 		for at := (store.SortedPage{Limit: limit}); ; {
-			doc, err := b.store.ListWebhooks(t.Context(), sqlcall.Scope{Tenant: tenant}, queue, at, false)
+			doc, err := b.store.ListWebhooks(t.Context(), sqlcall.WholeTenant(tenant), queue, at, false)
 			require.NoError(t, err)
 			var page struct {
 				Webhooks []store.WebhookKey

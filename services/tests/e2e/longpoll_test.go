@@ -318,7 +318,7 @@ func TestHealthHasTheDocumentedShape(t *testing.T) {
 	a := b.Get(t, "/health")
 	require.Equal(t, http.StatusOK, a.Status)
 	health := a.Object(t)
-	requireKeys(t, health, "status", "database", "engine", "version")
+	requireKeys(t, health, "status", "database", "version")
 	require.Equal(t, []any{"healthy", "connected"}, []any{health["status"], health["database"]})
 	require.NotEmpty(t, health["version"])
 

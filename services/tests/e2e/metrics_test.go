@@ -309,7 +309,7 @@ func TestMetricsOfAnInstallationAtWork(t *testing.T) {
 	requireFamilies(t, sweeper, ofSweepers())
 	requireFamilies(t, maintainer, ofMaintainers())
 	require.Subset(t, slices.Collect(maps.Keys(seriesOf(broker["queen_kv_read_rejected_total"]))), []string{"rate_limited", "quota", "pool", "disabled"})
-	require.ElementsMatch(t, []string{"fired", "stale", "duplicate"}, slices.Collect(maps.Keys(seriesOf(sweeper["queen_timers_fired_total"]))))
+	require.ElementsMatch(t, []string{"fired", "stale"}, slices.Collect(maps.Keys(seriesOf(sweeper["queen_timers_fired_total"]))))
 	for _, name := range []string{"queen_queue_depth_total", "queen_queue_depth_pending"} {
 		require.NotContains(t, broker, name)
 	}

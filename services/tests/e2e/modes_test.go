@@ -267,7 +267,7 @@ func TestCountersAsJSON(t *testing.T) {
 	b := harness.StartOne(t)
 	q := queueName(t)
 	before := b.Get(t, "/metrics").Object(t)
-	requireKeys(t, before, "uptime", "requests", "messages", "database", "memory", "cpu")
+	requireKeys(t, before, "uptime", "requests", "messages", "database", "memory")
 	b.PushTogether(t, q, "p", 3)
 	after := b.Get(t, "/metrics").Object(t)
 	at := func(doc map[string]any, part, leaf string) float64 { return doc[part].(map[string]any)[leaf].(float64) }

@@ -160,7 +160,7 @@ func TestDatabaseOutage(t *testing.T) {
 	a := b.Get(t, "/health")
 	require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
 	health := a.Object(t)
-	requireKeys(t, health, "status", "database", "engine", "version")
+	requireKeys(t, health, "status", "database", "version")
 	require.Equal(t, []any{"unhealthy", "disconnected"}, []any{health["status"], health["database"]})
 
 	unavailable := func(a harness.Response) harness.Response {

@@ -261,7 +261,7 @@ func TestQueuesAreListedInPages(t *testing.T) {
 	page := getObject(t, b, path+"&sort=size&limit=1")
 	require.Equal(t, []string{q + "-b"}, rowTexts(page["queues"], "name"))
 	require.EqualValues(t, 3, page["total"])
-	require.GreaterOrEqual(t, len(getObject(t, b, resourcesPath+"queues?limit=1")["queues"].([]any)), 3, "limit alone does not ask for a page")
+	require.NotContains(t, getObject(t, b, resourcesPath+"queues?limit=1"), "total", "limit alone does not ask for a page")
 }
 
 func TestPagedListsRejectBadValues(t *testing.T) {

@@ -307,7 +307,7 @@ func (e *engine) settle(status string, ms ...message) []wire.AckResult {
 // dead returns the ids and reasons of the dead letters of a queue.
 func (e *engine) dead(queue string) map[string]string {
 	e.t.Helper()
-	raw, err := e.store.DLQMessages(e.t.Context(), store.DLQFilter{Scope: sqlcall.Scope{Tenant: tenant}, Queue: queue, Limit: 100})
+	raw, err := e.store.DLQMessages(e.t.Context(), store.DLQFilter{Scope: sqlcall.WholeTenant(tenant), Queue: queue, Limit: 100})
 	require.NoError(e.t, err)
 	var list struct {
 		Messages []struct{ TransactionID, ErrorMessage string }

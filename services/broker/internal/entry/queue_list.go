@@ -65,9 +65,9 @@ func (l *QueueList) Has(queue string) bool {
 // Scope returns what the caller may see in lists. Results for a limited caller must not be cached for others.
 func (c *Caller) Scope() sqlcall.Scope {
 	if c.Queues == nil {
-		return sqlcall.Scope{Tenant: c.Tenant}
+		return sqlcall.WholeTenant(c.Tenant)
 	}
-	return sqlcall.Scope{Tenant: c.Tenant, Queues: c.Queues.pattern}
+	return sqlcall.SomeQueues(c.Tenant, c.Queues.pattern)
 }
 
 // OutsideQueues returns the *ForbiddenError for a call that a caller with a QueueList may not make.

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -114,7 +115,7 @@ func TestDLQFilters(t *testing.T) {
 	} {
 		res, body := b.call("GET", "/api/v1/dlq"+query, "")
 		require.Equal(t, http.StatusOK, res.StatusCode, "%s: %s", query, body)
-		want.Tenant = store.DefaultTenant()
+		want.Scope = sqlcall.WholeTenant(store.DefaultTenant())
 		require.Equal(t, want, <-seen, query)
 	}
 }

@@ -284,7 +284,7 @@ func TestReplicasTakeTurns(t *testing.T) {
 // shown returns the retained messages and bytes of the only queue, according to the statistics.
 func shown(t *testing.T, s *store.Store) (messages, bytes int64) {
 	t.Helper()
-	doc, err := s.StatusQueues(t.Context(), store.StatusFilter{Scope: sqlcall.Scope{Tenant: store.DefaultTenant()}})
+	doc, err := s.StatusQueues(t.Context(), store.StatusFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant())})
 	require.NoError(t, err)
 	var out struct {
 		Queues []struct {

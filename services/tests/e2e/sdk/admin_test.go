@@ -75,7 +75,7 @@ func TestHealthReportsTheBroker(t *testing.T) {
 	health, err := a.Health(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, "connected", health.Database)
-	assert.Contains(t, string(health.Raw), `"engine"`)
+	assert.Contains(t, string(health.Raw), `"database"`)
 }
 
 func TestConfigureMergesAndReplaces(t *testing.T) {

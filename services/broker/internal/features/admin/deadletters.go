@@ -49,7 +49,7 @@ func (s *Service) PurgeDeadLetters(ctx context.Context, call *entry.Call, f stor
 
 // enterFilter is like enter for a filter, which must name a queue. It sets the filter's tenant.
 func enterFilter(call *entry.Call, op *entry.Operation, f *store.DLQFilter) error {
-	f.Tenant = call.Tenant
+	f.Scope = call.Scope()
 	_, err := enter(call, op, Scope{Queue: f.Queue, Group: f.ConsumerGroup, Partition: f.Partition})
 	if err == nil && f.Queue == "" {
 		return entry.Invalid("queue: a name is needed")

@@ -48,7 +48,7 @@ func (a *Routes) listDeadLetters(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	f.Tenant = c.Call.Tenant
+	f.Scope = c.Call.Scope()
 	return c.Procedure("dlq lookup", func(ctx context.Context) (json.RawMessage, error) {
 		return a.DeadLetters.DLQMessages(ctx, f)
 	})
@@ -61,7 +61,7 @@ func (a *Routes) summariseDeadLetters(c *httpapi.Exchange, p *wire.Fields) error
 	if err := p.Err(); err != nil {
 		return err
 	}
-	f.Tenant = c.Call.Tenant
+	f.Scope = c.Call.Scope()
 	return c.Procedure("dlq summary", func(ctx context.Context) (json.RawMessage, error) {
 		return a.DeadLetters.DLQSummary(ctx, f, causeRows)
 	})

@@ -128,11 +128,6 @@ func either(on bool, yes, no string) string {
 	return no
 }
 
-// maintenance returns this broker's current modes.
-func (a *Routes) maintenance() wire.Maintenance {
-	return wire.Maintenance{Push: a.Modes.PushMaintenance(), Pop: a.Modes.PopMaintenance()}
-}
-
 // buffers handles GET /api/v1/status/buffers.
 func (a *Routes) buffers(c *httpapi.Exchange) error {
 	ctx, cancel := context.WithTimeout(c.Ctx(), healthTimeout)

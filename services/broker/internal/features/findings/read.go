@@ -118,4 +118,4 @@ func (s *Service) readRolesWithoutStandby(ctx context.Context) (roles []string, 
 }
 
 // scope covers all queues of the tenant, because its callers share the reads.
-func (c *checker) scope() sqlcall.Scope { return sqlcall.Scope{Tenant: c.tenant} }
+func (c *checker) scope() sqlcall.Scope { return sqlcall.WholeTenant(c.tenant) }

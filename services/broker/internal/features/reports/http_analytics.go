@@ -105,7 +105,7 @@ func (a *Routes) series(
 		if err := p.Err(); err != nil {
 			return err
 		}
-		f.Tenant = c.Call.Tenant
+		f.Scope = c.Call.Scope()
 		return c.Procedure(verb, func(ctx context.Context) (json.RawMessage, error) { return read(a.Analytics, ctx, f) })
 	})
 }
@@ -162,7 +162,7 @@ func (a *Routes) statusQueues(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	f.Tenant = c.Call.Tenant
+	f.Scope = c.Call.Scope()
 	return c.Procedure("queue status", func(ctx context.Context) (json.RawMessage, error) { return a.Analytics.StatusQueues(ctx, f) })
 }
 
@@ -206,7 +206,7 @@ func (a *Routes) messageVolume(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	f.Tenant = c.Call.Tenant
+	f.Scope = c.Call.Scope()
 	return c.Procedure("analytics", func(ctx context.Context) (json.RawMessage, error) { return a.Analytics.Analytics(ctx, f) })
 }
 
@@ -245,7 +245,7 @@ func (a *Routes) dlqSignatures(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := cmp.Or(p.Err(), c.Call.CheckQueues(f.Queue)); err != nil {
 		return err
 	}
-	f.Tenant = c.Call.Tenant
+	f.Scope = c.Call.Scope()
 	return c.Procedure("dead letter signatures", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Analytics.DLQSignatures(ctx, f)
 	})
@@ -268,7 +268,7 @@ func (a *Routes) partitionLiveness(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	f.Tenant = c.Call.Tenant
+	f.Scope = c.Call.Scope()
 	return c.Procedure("partition liveness", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Analytics.PartitionLiveness(ctx, f)
 	})
