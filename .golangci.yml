@@ -217,6 +217,7 @@ linters:
           files:
             - "!**/services/internal/pgdb/**"
             - "!**/services/internal/schema/**"
+            - "!**/services/internal/sqlcall/**"
             - "!**/services/internal/store/**"
             - "!**/services/internal/testing/pgtest/**"
             - "!**/services/internal/pglocal/**"
@@ -225,7 +226,7 @@ linters:
             - "!**/services/tests/**"
             - "!$test"
           deny:
-            - {pkg: github.com/jackc/pgx, desc: "pgx stays in pgdb, schema, store, the test servers and the store.go of a feature"}
+            - {pkg: github.com/jackc/pgx, desc: "pgx stays in pgdb, schema, sqlcall, store, the test servers and the store.go of a feature"}
         gossip:
           list-mode: lax
           files: ["!**/services/internal/hints/**"]

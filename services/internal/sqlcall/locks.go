@@ -21,9 +21,9 @@ var ErrLocked = errors.New("locked by another transaction")
 const (
 	// OperatorLockTimeout is how long an operator's call is repeated while it meets locks.
 	OperatorLockTimeout = 30 * time.Second
-	// The wait of one attempt doubles between these bounds. The first is short, because the attempt
-	// holds other rows. Later ones are long enough for the usual transactions of applications.
+	// The wait of one attempt doubles from operatorWaitMin, which is short because the attempt holds other rows.
 	operatorWaitMin = 100 * time.Millisecond
+	// OperatorWaitMax is the longest wait of one attempt. It is enough for the usual transactions of applications.
 	OperatorWaitMax = 500 * time.Millisecond
 )
 

@@ -1,4 +1,3 @@
-// Package store calls the stored procedures of the queen schema, with one typed Go method per
-// procedure. No other package calls them. The procedures, and the locks they take, are documented
-// in sql/procedures. Classify in errors.go decides which errors are worth retrying.
+// Package store has one typed Go method for each of most stored procedures, and calls them through sqlcall.
+// The procedures, and the locks they take, are documented in sql/procedures.
 package store

@@ -1,6 +1,7 @@
 package store_test
 
 import (
+	"bytes"
 	"context"
 	"testing"
 	"time"
@@ -203,4 +204,22 @@ func (b *popBench) partitions(n int64, partitions ...string) map[string]uuid.UUI
 	}
 	b.registered("q", "g")
 	return pids
+}
+
+// neutral clears the ids and timestamps, which differ between two equal partitions.
+func neutral(r store.PopListResult) store.PopListResult {
+	for i := range r.Claimed {
+		r.Claimed[i].PartitionID = uuid.Nil
+		for k := range r.Claimed[i].Segments {
+			s := &r.Claimed[i].Segments[k]
+			s.CreatedAt, s.Blob = "", bytes.Clone(s.Blob)
+		}
+	}
+	for i := range r.States {
+		r.States[i].Delayed = min(r.States[i].Delayed, 1)
+		if !r.States[i].Until.IsZero() {
+			r.States[i].Until = r.States[i].Until.Truncate(1 << 62)
+		}
+	}
+	return r
 }
