@@ -38,14 +38,14 @@ type AckRequest struct{ Items []AckItem }
 // ackStatuses lists the known statuses. The last three are synonyms of "completed".
 var ackStatuses = []string{AckCompleted, AckFailed, AckRetry, AckDLQ, AckUnprocessable, "success", "acked", "ok"}
 
-// ackStatus reads the status, which must be one of words. An ack without one completes its message, so it cannot have an error.
-func (f *Fields) ackStatus(words ...string) string {
-	if string(f.get("status")) == `"completed"` { // the usual one costs no allocation
+// AckStatus reads the status, which must be one of words. An ack without one completes its message, so it cannot have an error.
+func (f *Fields) AckStatus(words ...string) string {
+	if string(f.Value("status")) == `"completed"` { // the usual one costs no allocation
 		return AckCompleted
 	}
 	word := f.Word("status", words...)
-	if text := f.get("error"); word == "" && text != nil && string(text) != `""` {
-		f.Fail(f.failure(`an ack with "error" needs a "status", such as %q`, AckFailed))
+	if text := f.Value("error"); word == "" && text != nil && string(text) != `""` {
+		f.Fail(f.Errorf(`an ack with "error" needs a "status", such as %q`, AckFailed))
 	}
 	return normaliseStatus(word)
 }
@@ -66,7 +66,7 @@ var (
 // poppedMembers lists the members of a popped message that do not identify it. Consumers may send one back
 // unchanged, including members that their client library added to it.
 var poppedMembers = []string{
-	"id", "data", memberHeaders, "queue", "partition", "traceId", "producerSub", "createdAt", "deliveryAttempt", "attempt", "suspect",
+	"id", "data", MemberHeaders, "queue", "partition", "traceId", "producerSub", "createdAt", "deliveryAttempt", "attempt", "suspect",
 	"retryCount", "errorMessage", "replayOf",
 }
 
@@ -83,7 +83,7 @@ func ackItem(f *Fields, last *AckItem) AckItem {
 	item := AckItem{
 		TransactionID: f.Name(KindTransactionID, KindTransactionID),
 		PartitionID:   f.text(KindPartitionID, last.PartitionID, MaxTransactionIDBytes),
-		Status:        f.ackStatus(ackStatuses...),
+		Status:        f.AckStatus(ackStatuses...),
 		LeaseID:       f.name(KindLease, KindLease, last.LeaseID),
 		Error:         f.errorText(last.Error),
 		Group:         f.name(KindGroup, KindGroup, last.Group),
@@ -118,15 +118,16 @@ func (r AckRequest) Check() error {
 		switch problem := r.Items[i].missing(); {
 		case problem == "":
 		case len(r.Items) == 1:
-			return badRequest("%s", problem)
+			return Invalid("%s", problem)
 		default:
-			return badRequest("acknowledgments[%d]: %s", i, problem)
+			return Invalid("acknowledgments[%d]: %s", i, problem)
 		}
 	}
 	return nil
 }
 
-func groupOrDefault(group string) string { return cmp.Or(group, QueueModeGroup) }
+// GroupOrDefault returns QueueModeGroup for the empty group.
+func GroupOrDefault(group string) string { return cmp.Or(group, QueueModeGroup) }
 
 // ReadAck reads the body of POST /api/v1/ack.
 func ReadAck(body []byte) (AckRequest, Warnings, error) {
@@ -151,7 +152,7 @@ func ackRequest(group string, w Warnings, items ...AckItem) (AckRequest, Warning
 	for i := range items {
 		own := items[i].Group
 		if own != "" && group != "" && own != group {
-			return AckRequest{}, nil, badRequest("acknowledgments[%d].consumerGroup: %q contradicts the consumerGroup of the request, %q; leave one of them out",
+			return AckRequest{}, nil, Invalid("acknowledgments[%d].consumerGroup: %q contradicts the consumerGroup of the request, %q; leave one of them out",
 				i, clip(own), clip(group))
 		}
 		items[i].Group = cmp.Or(own, group, QueueModeGroup)
@@ -169,13 +170,13 @@ func ReadAckBatch(body []byte) (AckRequest, Warnings, error) {
 
 func readAckBatch(body []byte) (AckRequest, Warnings, error) {
 	items := []AckItem{}
-	top := readObject(body, ackBatchNames, func(p *parser, name string) (bool, error) {
+	top := ReadNested(body, ackBatchNames, func(p *Parser, name string) (bool, error) {
 		if name == KindGroup {
 			return false, nil
 		}
 		var f Fields
 		var last AckItem
-		return true, p.objects(ackNames, &f, func() error {
+		return true, p.Objects(ackNames, &f, func() error {
 			last = ackItem(&f, &last)
 			items = append(items, last)
 			return f.err
@@ -183,7 +184,7 @@ func readAckBatch(body []byte) (AckRequest, Warnings, error) {
 	})
 	group := top.Name(KindGroup, KindGroup)
 	if !top.Has("acknowledgments") {
-		top.Fail(badRequest("missing field `acknowledgments`: an array is needed, which may be empty"))
+		top.Fail(Invalid("missing field `acknowledgments`: an array is needed, which may be empty"))
 	}
 	if top.err != nil {
 		return AckRequest{}, nil, top.err

@@ -21,5 +21,5 @@ func appendCode(dst []byte, code AckCode) []byte {
 	if code == "" {
 		return dst
 	}
-	return appendString(append(dst, `,"code":`...), string(code))
+	return AppendString(append(dst, `,"code":`...), string(code))
 }

@@ -64,7 +64,7 @@ func AppendAckResults(dst []byte, rs []AckResult) []byte {
 		dst = append(dst, `{"index":`...)
 		dst = strconv.AppendInt(dst, int64(r.Index), 10)
 		dst = append(dst, `,"transactionId":`...)
-		dst = appendString(dst, r.TransactionID)
+		dst = AppendString(dst, r.TransactionID)
 		dst = append(dst, `,"success":`...)
 		dst = appendBool(dst, r.Success)
 		dst = append(dst, `,"error":`...)
@@ -81,7 +81,7 @@ func AppendAckResults(dst []byte, rs []AckResult) []byte {
 		dst = r.appendMembers(dst)
 		if r.Detail != "" {
 			dst = append(dst, `,"detail":`...)
-			dst = appendString(dst, r.Detail)
+			dst = AppendString(dst, r.Detail)
 		}
 		dst = append(appendCode(dst, r.Code), '}')
 	}

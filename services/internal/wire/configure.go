@@ -41,12 +41,12 @@ func namesOfOptions(names ...string) *Names {
 // name.
 func ReadConfigure(body []byte) (ConfigureRequest, Warnings, error) {
 	var inner map[string][]byte
-	f := readObject(body, configureNames, func(p *parser, name string) (bool, error) {
+	f := ReadNested(body, configureNames, func(p *Parser, name string) (bool, error) {
 		if name != "options" || p.dec.PeekKind() == 'n' {
 			return false, nil
 		}
 		var options Fields
-		if options.read(p, optionNames, nil) == nil {
+		if options.Read(p, optionNames, nil) == nil {
 			inner = optionValues(&options)
 		}
 		return true, options.err
@@ -54,13 +54,13 @@ func ReadConfigure(body []byte) (ConfigureRequest, Warnings, error) {
 	req := ConfigureRequest{Queue: f.Name(KindQueue, KindQueue), Merge: merges(f)}
 	switch {
 	case !f.Has(KindQueue):
-		f.Fail(badRequest("missing field `queue`: a name is needed"))
+		f.Fail(Invalid("missing field `queue`: a name is needed"))
 	case !f.Given(KindQueue):
-		f.wrongKind(KindQueue, "a string")
+		f.WrongKind(KindQueue, "a string")
 	}
 	req.Options = f.joinOptions(optionValues(f), inner)
 	if ttl := unmetTTL(req.Options); ttl != 0 && ttl != originalTTL {
-		f.Fail(badRequest(`ttl deletes no message; to delete those older than %d seconds, consumed or not, send "maxWaitTimeSeconds":%[1]d instead`, ttl))
+		f.Fail(Invalid(`ttl deletes no message; to delete those older than %d seconds, consumed or not, send "maxWaitTimeSeconds":%[1]d instead`, ttl))
 	}
 	if f.err != nil {
 		return ConfigureRequest{}, nil, f.err
@@ -83,10 +83,10 @@ func unmetTTL(options json.RawMessage) int {
 }
 
 func merges(f *Fields) bool {
-	text, given := f.scalar("mode")
+	text, given := f.Scalar("mode")
 	word, ok := MatchWord(text, "merge", "replace")
 	if given && !ok {
-		f.Fail(badRequest(`mode must be "merge" or "replace", got %s`, clip(f.Raw("mode"))))
+		f.Fail(Invalid(`mode must be "merge" or "replace", got %s`, clip(f.Raw("mode"))))
 	}
 	return word == "merge"
 }
@@ -101,7 +101,7 @@ func optionValues(f *Fields) map[string][]byte {
 		case !f.Given(o.Name):
 			values[o.Name] = []byte("null")
 		case o.Type == OptionLabel:
-			values[o.Name] = appendString(nil, f.Name(o.Name, o.Name))
+			values[o.Name] = AppendString(nil, f.Name(o.Name, o.Name))
 		case o.Type == OptionBoolean:
 			values[o.Name] = appendBool(nil, f.Bool(o.Name, false))
 		case o.Type == OptionFactor:
@@ -109,7 +109,7 @@ func optionValues(f *Fields) map[string][]byte {
 		case o.Type == optionWeights:
 			values[o.Name] = f.weights(o.Name)
 		case o.Type.Words() != nil:
-			values[o.Name] = appendString(nil, f.requiredWord(o.Name, o.Type.Words()))
+			values[o.Name] = AppendString(nil, f.requiredWord(o.Name, o.Type.Words()))
 		default:
 			values[o.Name] = []byte(strconv.Itoa(f.Int(o.Name, 0, o.Min, math.MaxInt32)))
 		}
@@ -119,7 +119,7 @@ func optionValues(f *Fields) map[string][]byte {
 
 // factor returns a number from 1, which may have a fraction and may be sent as a string.
 func (f *Fields) factor(name string) float64 {
-	text, _ := f.scalar(name)
+	text, _ := f.Scalar(name)
 	var n float64
 	if json.Unmarshal([]byte(text), &n) != nil || n < 1 || n > math.MaxInt32 {
 		f.Invalid(name, "a number from 1 to "+strconv.Itoa(math.MaxInt32))
@@ -129,7 +129,7 @@ func (f *Fields) factor(name string) float64 {
 
 // requiredWord is like Word but also rejects the empty string.
 func (f *Fields) requiredWord(name string, words []string) string {
-	text, _ := f.scalar(name)
+	text, _ := f.Scalar(name)
 	word, ok := MatchWord(text, words...)
 	if !ok {
 		f.Invalid(name, "one of "+strings.Join(words, ", "))
@@ -150,7 +150,7 @@ func (f *Fields) joinOptions(top, inner map[string][]byte) json.RawMessage {
 		case inner == nil, given && value == nil && o.Type == OptionLabel:
 			value = top[name]
 		case given && outer != string(value):
-			f.Fail(badRequest(`%s is outside "options"; give it only inside`, name))
+			f.Fail(Invalid(`%s is outside "options"; give it only inside`, name))
 		}
 		if value == nil {
 			continue
@@ -158,7 +158,7 @@ func (f *Fields) joinOptions(top, inner map[string][]byte) json.RawMessage {
 		if len(options) > 1 {
 			options = append(options, ',')
 		}
-		options = append(append(appendString(options, name), ':'), value...)
+		options = append(append(AppendString(options, name), ':'), value...)
 	}
 	return append(options, '}')
 }

@@ -1,5 +1,5 @@
-// Package wire reads the broker's requests and renders its responses. It decides what a
-// well-formed request is, and knows nothing of HTTP servers, engines or databases.
+// Package wire has the reader of all requests, and the requests and responses of pushes, pops and acks. Features
+// build theirs on that reader. The package knows nothing of HTTP servers, engines or databases.
 //
 // # One reader
 //
@@ -13,10 +13,9 @@
 //     number. Times have the forms of ParseTime.
 //   - Null means "not given", except for a payload. So does an empty partition, transaction
 //     id, group or time.
-//   - An unknown name is rejected when it is a likely mistake for a known one that the object
-//     lacks: one edit away and at least five characters long, or listed with Names.Mistake.
-//     Any other one is ignored and reported in Warnings, as is an unknown word that has a
-//     specified meaning. Names that existing clients send are accepted without a warning.
+//   - An unknown name is rejected, with a suggestion if it is one edit away from a known one or listed
+//     with Names.Mistake. Lenient names report other unknown ones in Warnings instead. Names that
+//     existing clients send are accepted without a warning.
 //   - A call that deletes, seeks, purges or replays has strict Names: every unknown name and
 //     every empty value is rejected.
 //

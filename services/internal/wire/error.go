@@ -24,6 +24,7 @@ func clip[T string | []byte](sent T) string {
 	return strings.ToValidUTF8(string(sent[:enough]), "") + "…"
 }
 
-func badRequest(format string, args ...any) error {
+// Invalid returns the *Error for a malformed request. Its text is meant for the client.
+func Invalid(format string, args ...any) error {
 	return &Error{http.StatusBadRequest, strings.TrimPrefix(fmt.Sprintf(format, args...), "jsontext: ")}
 }

@@ -16,7 +16,7 @@ var extendNames = NewNames("seconds").Ignoring(KindLease)
 // The value is truncated to a whole number and clamped to its range.
 func ReadExtend(body []byte) (seconds int, w Warnings, err error) {
 	f := ReadOptionalObject(body, extendNames)
-	text, given := f.scalar("seconds")
+	text, given := f.Scalar("seconds")
 	if !given {
 		return DefaultExtendSeconds, f.Warnings(), f.err
 	}
@@ -38,7 +38,7 @@ type ExtendResult struct {
 // AppendExtendResult renders the response to a lease extension.
 func AppendExtendResult(dst []byte, r ExtendResult) []byte {
 	dst = append(dst, `{"leaseId":`...)
-	dst = appendString(dst, r.LeaseID)
+	dst = AppendString(dst, r.LeaseID)
 	dst = append(dst, `,"success":`...)
 	dst = appendBool(dst, r.Renewed > 0)
 	dst = append(dst, `,"renewed":`...)

@@ -46,14 +46,14 @@ var (
 // does not alias the body.
 func ReadFetch(body []byte) (Fetch, Warnings, error) {
 	var req Fetch
-	top := readObject(body, fetchNames, func(p *parser, name string) (bool, error) {
+	top := ReadNested(body, fetchNames, func(p *Parser, name string) (bool, error) {
 		if name != "entries" || p.dec.PeekKind() == 'n' {
 			return false, nil
 		}
 		var f Fields
-		return true, p.objects(fetchEntryNames, &f, func() error {
+		return true, p.Objects(fetchEntryNames, &f, func() error {
 			if len(req.Entries) == FetchEntriesMax {
-				return badRequest("entries: at most %d are allowed", FetchEntriesMax)
+				return Invalid("entries: at most %d are allowed", FetchEntriesMax)
 			}
 			req.Entries = append(req.Entries, fetchEntry(&f))
 			return f.err
@@ -111,18 +111,18 @@ func AppendFetchRecord(dst []byte, first bool, r *FetchRecord) []byte {
 		dst = append(dst, ',')
 	}
 	dst = strconv.AppendInt(append(dst, `{"offset":`...), r.Offset, 10)
-	dst = appendString(append(dst, `,"transactionId":`...), r.TransactionID)
+	dst = AppendString(append(dst, `,"transactionId":`...), r.TransactionID)
 	dst = append(append(dst, `,"payload":`...), r.Payload...)
 	if len(r.Headers) > 0 {
 		dst = append(append(dst, `,"headers":`...), r.Headers...)
 	}
-	dst = appendString(append(dst, `,"ts":`...), r.StoredAt)
+	dst = AppendString(append(dst, `,"ts":`...), r.StoredAt)
 	dst = appendUUID(append(dst, `,"id":`...), r.ID)
 	if r.HasTrace {
 		dst = appendUUID(append(dst, `,"traceId":`...), r.TraceID)
 	}
 	if r.ProducerSub != "" {
-		dst = appendString(append(dst, `,"producerSub":`...), r.ProducerSub)
+		dst = AppendString(append(dst, `,"producerSub":`...), r.ProducerSub)
 	}
 	return append(r.ReplayOf.appendMember(dst), '}')
 }
@@ -135,8 +135,8 @@ func AppendFetchResponse(dst []byte, results []FetchResult, paused bool) []byte 
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		dst = appendString(append(dst, `{"queue":`...), r.Queue)
-		dst = appendString(append(dst, `,"partition":`...), r.Partition)
+		dst = AppendString(append(dst, `{"queue":`...), r.Queue)
+		dst = AppendString(append(dst, `,"partition":`...), r.Partition)
 		dst = append(append(append(dst, `,"records":[`...), r.Records...), ']')
 		if r.PartitionID.Valid {
 			dst = append(AppendUUID(append(dst, `,"partitionId":"`...), r.PartitionID.UUID), '"')
@@ -146,8 +146,8 @@ func AppendFetchResponse(dst []byte, results []FetchResult, paused bool) []byte 
 			dst = strconv.AppendInt(append(dst, `,"logStartOffset":`...), r.Start, 10)
 		}
 		if r.Error != "" {
-			dst = appendString(append(dst, `,"error":`...), r.Error)
-			dst = appendString(append(dst, `,"detail":`...), r.Detail)
+			dst = AppendString(append(dst, `,"error":`...), r.Error)
+			dst = AppendString(append(dst, `,"detail":`...), r.Detail)
 		}
 		dst = append(dst, '}')
 	}

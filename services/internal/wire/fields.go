@@ -14,7 +14,7 @@ import (
 // documented names. Its methods read them as typed values. After an error they return their
 // fallbacks and the first error is kept, so a caller reads everything and then checks Err once.
 type Fields struct {
-	p      *parser
+	p      *Parser
 	names  *Names
 	query  bool
 	fields []field  // parallel to names.known
@@ -28,29 +28,30 @@ type field struct {
 }
 
 // ReadObject reads a body that is one JSON object. Raw values alias the body.
-func ReadObject(body []byte, names *Names) *Fields { return readObject(body, names, nil) }
+func ReadObject(body []byte, names *Names) *Fields { return ReadNested(body, names, nil) }
 
 // ReadOptionalObject is ReadObject for a body that may also be empty or null.
 func ReadOptionalObject(body []byte, names *Names) *Fields {
-	if text := bytes.Trim(body, blanks); len(text) == 0 || string(text) == "null" {
+	if text := bytes.Trim(body, Blanks); len(text) == 0 || string(text) == "null" {
 		body = []byte("{}")
 	}
 	return ReadObject(body, names)
 }
 
-// nested reads the value of a member directly from the parser, which avoids a second pass over
+// Nested reads the value of a member directly from the parser, which avoids a second pass over
 // large arrays. It returns false to let Fields read the value.
-type nested func(p *parser, name string) (done bool, err error)
+type Nested func(p *Parser, name string) (done bool, err error)
 
-func readObject(body []byte, names *Names, read nested) *Fields {
+// ReadNested is ReadObject with a function that may read the values of members itself.
+func ReadNested(body []byte, names *Names, read Nested) *Fields {
 	f := new(Fields)
 	p, err := newParser(body)
 	if err != nil {
-		f.reset(new(parser), names)
+		f.reset(new(Parser), names)
 		f.err = err
 		return f
 	}
-	if f.read(p, names, read) == nil {
+	if f.Read(p, names, read) == nil {
 		f.err = p.finish()
 	}
 	return f
@@ -59,7 +60,7 @@ func readObject(body []byte, names *Names, read nested) *Fields {
 // ReadQuery reads the parameters of a query. If a parameter of Lenient names is repeated, its first value is used.
 func ReadQuery(values url.Values, names *Names) *Fields {
 	f := &Fields{query: true}
-	f.reset(new(parser), names)
+	f.reset(new(Parser), names)
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		i := f.lookUp([]byte(key))
 		if i == noIndex || len(values[key]) == 0 {
@@ -70,7 +71,7 @@ func ReadQuery(values url.Values, names *Names) *Fields {
 		switch {
 		case !slices.ContainsFunc(values[key], func(v string) bool { return v != first }):
 		case names.strict || !names.lenient:
-			f.Fail(f.failure("parameter %q is given twice with different values", key))
+			f.Fail(f.Errorf("parameter %q is given twice with different values", key))
 		default:
 			f.Warn("parameter " + quote(key) + " is repeated, only its first value counts")
 		}
@@ -82,6 +83,12 @@ func ReadQuery(values url.Values, names *Names) *Fields {
 // Err returns the first error, which is an *Error.
 func (f *Fields) Err() error { return f.err }
 
+// Known lists the known names for an error message.
+func (f *Fields) Known() string { return f.names.list() }
+
+// Unknown returns the first unknown names, as they were sent.
+func (f *Fields) Unknown() [][]byte { return f.others }
+
 // Warnings returns the warnings collected so far for the whole request.
 func (f *Fields) Warnings() Warnings { return f.p.warnings }
 
@@ -91,7 +98,7 @@ func (f *Fields) Warn(text string) { f.p.warnings = f.p.warnings.With(text) }
 // Reject records that the value of a name is wrong, unless there is an error already.
 func (f *Fields) Reject(name, format string, args ...any) {
 	if f.query {
-		f.Fail(badRequest("%s %s", name, fmt.Sprintf(format, args...)))
+		f.Fail(Invalid("%s %s", name, fmt.Sprintf(format, args...)))
 		return
 	}
 	f.p.push(name)
@@ -106,28 +113,30 @@ func (f *Fields) Fail(err error) {
 	}
 }
 
-func (f *Fields) failure(format string, args ...any) error {
+// Errorf returns an *Error that says where the object is in its body.
+func (f *Fields) Errorf(format string, args ...any) error {
 	if f.query {
-		return badRequest(format, args...)
+		return Invalid(format, args...)
 	}
 	return f.p.fail(format, args...)
 }
 
-func (f *Fields) noun() string {
+// Noun returns "parameter" for a query and "member" for an object.
+func (f *Fields) Noun() string {
 	if f.query {
 		return "parameter"
 	}
 	return "member"
 }
 
-func (f *Fields) reset(p *parser, names *Names) {
+func (f *Fields) reset(p *Parser, names *Names) {
 	f.p, f.names, f.err, f.others = p, names, nil, f.others[:0]
 	f.fields = slices.Grow(f.fields[:0], len(names.known))[:len(names.known)]
 	clear(f.fields)
 }
 
-// read parses the next object into f, reusing its memory.
-func (f *Fields) read(p *parser, names *Names, read nested) error {
+// Read parses the next object into f, reusing its memory.
+func (f *Fields) Read(p *Parser, names *Names, read Nested) error {
 	f.reset(p, names)
 	f.err = p.object(func(key []byte) error {
 		unknown := len(f.others)
@@ -155,7 +164,7 @@ func (f *Fields) read(p *parser, names *Names, read nested) error {
 }
 
 // value consumes the value of the known member i.
-func (f *Fields) value(i int, read nested) ([]byte, error) {
+func (f *Fields) value(i int, read Nested) ([]byte, error) {
 	p, name := f.p, f.names.known[i]
 	p.push(name)
 	defer p.pop()
@@ -165,7 +174,7 @@ func (f *Fields) value(i int, read nested) ([]byte, error) {
 			return p.since(before), err
 		}
 	}
-	return p.raw()
+	return p.Raw()
 }
 
 // maxUnknownNames limits how many unknown names of one object are kept for checkNames, to bound
@@ -193,9 +202,9 @@ func (f *Fields) set(i int, sent, value []byte) error {
 	case first.sent == nil:
 		f.fields[i] = field{sent, value}
 	case bytes.Equal(first.sent, sent):
-		return f.failure("key %q is given twice", clip(sent))
+		return f.Errorf("key %q is given twice", clip(sent))
 	case !f.same(first.value, value):
-		return f.failure("%s is given twice with different values, as %q and as %q", f.names.known[i], clip(first.sent), clip(sent))
+		return f.Errorf("%s is given twice with different values, as %q and as %q", f.names.known[i], clip(first.sent), clip(sent))
 	}
 	return nil
 }
@@ -224,16 +233,16 @@ func (f *Fields) checkNames() error {
 		advice := f.names.likelyMeant(fold(sent), f.given)
 		switch {
 		case advice != "":
-			return f.failure("unknown %s %q: did you mean %s? (%s)", f.noun(), clip(sent), advice, f.names.list())
+			return f.Errorf("unknown %s %q: did you mean %s? (%s)", f.Noun(), clip(sent), advice, f.names.list())
 		case f.names.strict || !f.names.lenient:
 			return f.unknown(other)
 		}
-		f.p.warnOnce(sent, func() string { return "unknown " + f.noun() + " " + quote(sent) + f.p.within() + " is ignored" })
+		f.p.WarnOnce(sent, func() string { return "unknown " + f.Noun() + " " + quote(sent) + f.p.within() + " is ignored" })
 	}
 	if f.names.strict {
 		for i, field := range f.fields {
 			if field.sent != nil && f.blank(field.value) {
-				return f.failure("%s %q is empty: give it a value or leave it out; %s", f.noun(), f.names.known[i], f.names.list())
+				return f.Errorf("%s %q is empty: give it a value or leave it out; %s", f.Noun(), f.names.known[i], f.names.list())
 			}
 		}
 	}
@@ -241,7 +250,7 @@ func (f *Fields) checkNames() error {
 }
 
 func (f *Fields) unknown(sent []byte) error {
-	return f.failure("unknown %s %q; %s", f.noun(), clip(sent), f.names.list())
+	return f.Errorf("unknown %s %q; %s", f.Noun(), clip(sent), f.names.list())
 }
 
 func (f *Fields) blank(value []byte) bool {

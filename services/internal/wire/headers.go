@@ -6,15 +6,16 @@ import (
 	"github.com/queenmq/queen/services/internal/headers"
 )
 
-const memberHeaders = "headers"
+// MemberHeaders is the name of the headers in a message.
+const MemberHeaders = "headers"
 
 // Headers reads the member "headers" as headers.Parse does.
 func (f *Fields) Headers() []byte { return f.headersAfter(nil) }
 
 func (f *Fields) headersAfter(previous []byte) []byte {
-	parsed, err := parseHeaders(f.Raw(memberHeaders), previous)
+	parsed, err := parseHeaders(f.Raw(MemberHeaders), previous)
 	if err != nil {
-		f.Fail(f.failure("%v", err))
+		f.Fail(f.Errorf("%v", err))
 	}
 	return parsed
 }
@@ -28,8 +29,8 @@ func parseHeaders(raw, previous []byte) ([]byte, error) {
 	return headers.Parse(raw)
 }
 
-// appendHeaders appends the member "headers" after a comma, or nothing if there are none.
-func appendHeaders(dst, object []byte) []byte {
+// AppendHeaders appends the member "headers" after a comma, or nothing if there are none.
+func AppendHeaders(dst, object []byte) []byte {
 	if len(object) == 0 {
 		return dst
 	}

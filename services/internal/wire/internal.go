@@ -1,28 +1,6 @@
 package wire
 
-// Notify is the body of POST /internal/api/notify.
-type Notify struct {
-	Queue     string
-	Partition string // empty when the partition is not known
-}
-
-var (
-	notifyNames  = NewNames(KindQueue, KindPartition)
-	enabledNames = NewNames("enabled")
-)
-
-// ReadNotify reads the body of POST /internal/api/notify.
-func ReadNotify(body []byte) (Notify, Warnings, error) {
-	f := ReadObject(body, notifyNames)
-	n := Notify{Queue: f.Name(KindQueue, KindQueue), Partition: f.Name(KindPartition, KindPartition)}
-	if n.Queue == "" {
-		f.Fail(badRequest("missing field `queue`: a name is needed"))
-	}
-	if f.err != nil {
-		return Notify{}, nil, f.err
-	}
-	return n, f.Warnings(), nil
-}
+var enabledNames = NewNames("enabled")
 
 // ReadEnabled reads the body of POST /api/v1/system/maintenance and of POST
 // /api/v1/system/maintenance/pop.
@@ -30,9 +8,9 @@ func ReadEnabled(body []byte) (enabled bool, w Warnings, err error) {
 	f := ReadObject(body, enabledNames)
 	enabled, ok := f.boolean("enabled", false)
 	if !ok || !f.Given("enabled") {
-		f.Fail(badRequest("enabled (boolean) is required"))
+		f.Fail(Invalid("enabled (boolean) is required"))
 	}
-	return enabled && f.err == nil, f.Warnings(), f.err
+	return enabled && f.Err() == nil, f.Warnings(), f.Err()
 }
 
 // Maintenance holds the two flags that pause pushes and pops.

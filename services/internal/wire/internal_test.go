@@ -2,37 +2,12 @@ package wire_test
 
 import (
 	"encoding/json"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/wire"
 )
-
-func TestParseNotify(t *testing.T) {
-	t.Parallel()
-	for body, want := range map[string]wire.Notify{
-		`{"queue":"q"}`:                                {Queue: "q"},
-		`{"queue":"q","partition":"p"}`:                {Queue: "q", Partition: "p"},
-		`{"partition":null,"queue":"a/b"}`:             {Queue: "a/b"},
-		`{"queue":"` + strings.Repeat("q", 255) + `"}`: {Queue: strings.Repeat("q", 255)},
-		`{"queue":"q","partition":""}`:                 {Queue: "q"},
-	} {
-		got, _, err := wire.ReadNotify([]byte(body))
-		require.NoError(t, err, body)
-		require.Equal(t, want, got, body)
-	}
-	for _, body := range []string{
-		``, `[]`, `{}`, `{"queue":""}`, `{"queue":null}`, `{"queue":1}`, `{"queue":"q","queue":"r"}`, `{"queue":"q"`,
-		`{"queue":"q\u0000"}`, `{"queue":"` + strings.Repeat("q", 256) + `"}`, `{"queue":"q","partition":true}`,
-	} {
-		_, _, err := wire.ReadNotify([]byte(body))
-		var we *wire.Error
-		require.ErrorAs(t, err, &we, body)
-		require.Equal(t, 400, we.Status, body)
-	}
-}
 
 func TestParseEnabled(t *testing.T) {
 	t.Parallel()

@@ -27,18 +27,18 @@ func ReadLease(body []byte) (Lease, Warnings, error) {
 // ReadLeases reads the body of POST /api/v1/leases/check.
 func ReadLeases(body []byte) ([]Lease, Warnings, error) {
 	var leases []Lease
-	top := readObject(body, leasesNames, func(p *parser, _ string) (bool, error) {
+	top := ReadNested(body, leasesNames, func(p *Parser, _ string) (bool, error) {
 		var f Fields
-		return true, p.objects(leaseNames, &f, func() error {
+		return true, p.Objects(leaseNames, &f, func() error {
 			if len(leases) == maxCheckedLeases {
-				return badRequest("leases: at most %d are allowed", maxCheckedLeases)
+				return Invalid("leases: at most %d are allowed", maxCheckedLeases)
 			}
 			leases = append(leases, leaseOf(&f))
 			return f.err
 		})
 	})
 	if !top.Has("leases") {
-		top.Fail(badRequest("missing field `leases`: an array is needed, which may be empty"))
+		top.Fail(Invalid("missing field `leases`: an array is needed, which may be empty"))
 	}
 	return leases, top.Warnings(), top.err
 }
@@ -48,7 +48,7 @@ func leaseOf(f *Fields) Lease {
 	if err != nil {
 		f.Reject(KindPartitionID, "the UUID from the popped message is needed")
 	}
-	lease := Lease{ID: f.Name(KindLease, KindLease), PartitionID: partition, Group: groupOrDefault(f.Name(KindGroup, KindGroup))}
+	lease := Lease{ID: f.Name(KindLease, KindLease), PartitionID: partition, Group: GroupOrDefault(f.Name(KindGroup, KindGroup))}
 	if lease.ID == "" {
 		f.Reject(KindLease, "the id from the popped message is needed")
 	}

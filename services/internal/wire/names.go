@@ -41,7 +41,7 @@ const (
 // problem and what is allowed.
 func CheckName(kind, value string) error {
 	if problem := nameProblem(kind, value); problem != "" {
-		return badRequest("%s: %s", kind, problem)
+		return Invalid("%s: %s", kind, problem)
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ var (
 		{word: getPrefix.word, rejection: "getPrefix is not allowed in a transaction; POST /api/v1/kv takes it"},
 	})
 
-	scheduleNames = NewNames("op", "queue", "timerKey", "partition", "delayMs", "txn", "payload", memberPayloadJSON, "payloadZstd", "encrypted", memberHeaders).
+	scheduleNames = NewNames("op", "queue", "timerKey", "partition", "delayMs", "txn", "payload", memberPayloadJSON, "payloadZstd", "encrypted", MemberHeaders).
 			Mistake(KindTransactionID, "txn").Lenient()
 	// Only the server may set these members. The broker and log_timer_fault_v1 reject them.
 	serverTimerNames = append([]string{
@@ -54,9 +54,9 @@ func (f *Fields) documented() bool {
 	return len(f.others) == 0
 }
 
-// appendMembers appends every known member except "op", each preceded by a comma, in its documented
+// AppendMembers appends every known member except "op", each preceded by a comma, in its documented
 // spelling and type.
-func (f *Fields) appendMembers(dst []byte) []byte {
+func (f *Fields) AppendMembers(dst []byte) []byte {
 	for i, name := range f.names.known {
 		value := f.fields[i].value
 		if value == nil || name == "op" {
@@ -65,7 +65,7 @@ func (f *Fields) appendMembers(dst []byte) []byte {
 		if converted := f.converted(name, value); converted != nil {
 			value = converted
 		}
-		dst = append(append(appendString(append(dst, ','), name), ':'), value...)
+		dst = append(append(AppendString(append(dst, ','), name), ':'), value...)
 	}
 	return dst
 }
@@ -76,7 +76,7 @@ func (f *Fields) converted(name string, value []byte) []byte {
 	switch name {
 	case "ttlSeconds", "expect", "delta", "min", "max", "limit", "delayMs":
 		if value[0] == '"' {
-			text, _ := f.scalar(name)
+			text, _ := f.Scalar(name)
 			return numberOf(text)
 		}
 	case "forever", "required", "keysOnly", "payloadZstd", "encrypted":
@@ -88,7 +88,7 @@ func (f *Fields) converted(name string, value []byte) []byte {
 		}
 	case "partition", "txn":
 		if jsontext.Value(value).Kind() == '0' {
-			return appendString(nil, string(value))
+			return AppendString(nil, string(value))
 		}
 	}
 	return nil

@@ -31,11 +31,11 @@ var (
 	opNames         = NewNames("op").Lenient()
 )
 
-func readOperations(body []byte, read func(p *parser) (Operations, error)) (ops Operations, _ Warnings, err error) {
+func readOperations(body []byte, read func(p *Parser) (Operations, error)) (ops Operations, _ Warnings, err error) {
 	if jsontext.Value(body).Kind() == '[' {
 		return readBareOperations(body, read)
 	}
-	f := readObject(body, operationsNames, func(p *parser, _ string) (bool, error) {
+	f := ReadNested(body, operationsNames, func(p *Parser, _ string) (bool, error) {
 		if kind := p.dec.PeekKind(); kind != '[' {
 			return true, p.wrongKind("an array", kind)
 		}
@@ -43,7 +43,7 @@ func readOperations(body []byte, read func(p *parser) (Operations, error)) (ops 
 		return true, err
 	})
 	if ops.Array == nil {
-		f.Fail(badRequest("missing field `operations`: an array of operations is needed"))
+		f.Fail(Invalid("missing field `operations`: an array of operations is needed"))
 	}
 	if f.err != nil {
 		return Operations{}, nil, f.err
@@ -51,7 +51,7 @@ func readOperations(body []byte, read func(p *parser) (Operations, error)) (ops 
 	return ops, f.Warnings(), nil
 }
 
-func readBareOperations(body []byte, read func(p *parser) (Operations, error)) (Operations, Warnings, error) {
+func readBareOperations(body []byte, read func(p *Parser) (Operations, error)) (Operations, Warnings, error) {
 	p, err := newParser(body)
 	if err != nil {
 		return Operations{}, nil, err
@@ -92,9 +92,9 @@ func (s operationSet) find(sent string) *operationKind {
 	return &s[i]
 }
 
-// read parses the next array of operations. It copies the array only if an operation has to be
+// Read parses the next array of operations. It copies the array only if an operation has to be
 // rewritten.
-func (s operationSet) read(p *parser) (ops Operations, _ error) {
+func (s operationSet) read(p *Parser) (ops Operations, _ error) {
 	if len(p.path) == 0 {
 		p.push("operations")
 		defer p.pop()
@@ -103,7 +103,7 @@ func (s operationSet) read(p *parser) (ops Operations, _ error) {
 	var out []byte
 	start := p.dec.InputOffset()
 	copied := start // out holds the array up to here
-	err := p.array(func(i int) error {
+	err := p.Array(func(i int) error {
 		p.at(i)
 		before := p.dec.InputOffset()
 		rewritten, err := s.readOne(p, &f)
@@ -122,7 +122,7 @@ func (s operationSet) read(p *parser) (ops Operations, _ error) {
 	}
 	ops.Array = p.since(start)
 	if out != nil {
-		ops.Array = append(bytes.TrimLeft(out, blanks+":"), p.body[copied:p.dec.InputOffset()]...)
+		ops.Array = append(bytes.TrimLeft(out, Blanks+":"), p.body[copied:p.dec.InputOffset()]...)
 	}
 	return ops, nil
 }
@@ -130,12 +130,12 @@ func (s operationSet) read(p *parser) (ops Operations, _ error) {
 // readOne parses one operation into f and returns its documented form, or nil if it needs no
 // rewriting. An operation that is not an object or has an unknown "op" is left unchanged and fails
 // the whole call later.
-func (s operationSet) readOne(p *parser, f *Fields) (rewritten []byte, err error) {
+func (s operationSet) readOne(p *Parser, f *Fields) (rewritten []byte, err error) {
 	if p.dec.PeekKind() != '{' {
 		return nil, p.skip()
 	}
 	// Clients usually put "op" first, which saves the extra pass that searches for it.
-	if rest, ok := bytes.CutPrefix(bytes.TrimLeft(p.body[p.dec.InputOffset():], blanks+","), []byte(`{"op":"`)); ok {
+	if rest, ok := bytes.CutPrefix(bytes.TrimLeft(p.body[p.dec.InputOffset():], Blanks+","), []byte(`{"op":"`)); ok {
 		word, _, _ := bytes.Cut(rest, []byte(`"`))
 		if kind := s.find(string(word)); kind != nil {
 			return kind.read(p, f)
@@ -150,17 +150,17 @@ func (s operationSet) readOne(p *parser, f *Fields) (rewritten []byte, err error
 			return p.fail("nested deeper than %d levels", MaxDepth)
 		}
 		defer func(w Warnings) { p.warnings = w }(p.warnings) // all names of an unknown operation would be reported
-		return f.read(p, opNames, nil)                        // rejects a second "op"
+		return f.Read(p, opNames, nil)                        // rejects a second "op"
 	})
 	return rewritten, err
 }
 
-func (k *operationKind) read(p *parser, f *Fields) (rewritten []byte, err error) {
+func (k *operationKind) read(p *Parser, f *Fields) (rewritten []byte, err error) {
 	if k.rejection != "" {
 		return nil, p.fail("%s", k.rejection)
 	}
 	earlier := p.warnings
-	if err := f.read(p, k.names, nil); err != nil {
+	if err := f.Read(p, k.names, nil); err != nil {
 		return nil, err
 	}
 	reserved := k.reservedAmong(f.others)
@@ -174,11 +174,11 @@ func (k *operationKind) read(p *parser, f *Fields) (rewritten []byte, err error)
 	if sent := f.Raw("op"); !encoded && string(unquoteKey(sent)) == k.word && f.documented() {
 		return nil, nil
 	}
-	rewritten = appendString([]byte(`{"op":`), k.word)
-	rewritten = f.appendMembers(rewritten)
+	rewritten = AppendString([]byte(`{"op":`), k.word)
+	rewritten = f.AppendMembers(rewritten)
 	if reserved != "" {
 		p.warnings = earlier // the name will be rejected, not ignored
-		rewritten = append(appendString(append(rewritten, ','), reserved), ":null"...)
+		rewritten = append(AppendString(append(rewritten, ','), reserved), ":null"...)
 	}
 	return append(rewritten, '}'), nil
 }

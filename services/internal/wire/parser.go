@@ -9,9 +9,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// parser reads one body. It refers to values by their offsets in the body, so nothing is copied
+// Parser reads one body. It refers to values by their offsets in the body, so nothing is copied
 // until it is needed.
-type parser struct {
+type Parser struct {
 	body []byte
 	dec  *jsontext.Decoder
 	buf  bytes.Buffer // the input of dec
@@ -32,24 +32,25 @@ type step struct {
 
 const noIndex = -1
 
-func newParser(body []byte) (*parser, error) {
+func newParser(body []byte) (*Parser, error) {
 	switch {
 	case !utf8.Valid(body):
-		return nil, badRequest("the body is not valid UTF-8")
+		return nil, Invalid("the body is not valid UTF-8")
 	case bytes.HasPrefix(body, []byte("\ufeff")):
-		return nil, badRequest("the body begins with a byte order mark; a JSON object is allowed")
-	case len(bytes.TrimLeft(body, blanks)) == 0:
-		return nil, badRequest("the body is empty; a JSON object is needed")
+		return nil, Invalid("the body begins with a byte order mark; a JSON object is allowed")
+	case len(bytes.TrimLeft(body, Blanks)) == 0:
+		return nil, Invalid("the body is empty; a JSON object is needed")
 	}
-	p := &parser{dec: new(jsontext.Decoder)}
+	p := &Parser{dec: new(jsontext.Decoder)}
 	p.read(body)
 	return p, nil
 }
 
-const blanks = " \t\r\n"
+// Blanks are the characters that JSON allows between tokens.
+const Blanks = " \t\r\n"
 
-// read resets the parser to the start of body.
-func (p *parser) read(body []byte) {
+// Read resets the parser to the start of body.
+func (p *Parser) read(body []byte) {
 	p.body = body
 	// The library treats unpaired surrogate escapes as invalid UTF-8, so its check is turned off.
 	// The raw bytes are validated separately.
@@ -57,30 +58,33 @@ func (p *parser) read(body []byte) {
 	p.dec.Reset(&p.buf, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 }
 
+// Next returns the kind of the next value without consuming it.
+func (p *Parser) Next() jsontext.Kind { return p.dec.PeekKind() }
+
 // finish rejects any input after the top-level value.
-func (p *parser) finish() error {
-	rest := bytes.TrimLeft(p.body[p.dec.InputOffset():], blanks)
+func (p *Parser) finish() error {
+	rest := bytes.TrimLeft(p.body[p.dec.InputOffset():], Blanks)
 	if len(rest) > 0 {
-		return badRequest("%d bytes follow the JSON object", len(rest))
+		return Invalid("%d bytes follow the JSON object", len(rest))
 	}
 	return nil
 }
 
 // fail returns an Error that includes the path to the current value.
-func (p *parser) fail(format string, args ...any) error {
+func (p *Parser) fail(format string, args ...any) error {
 	if len(p.path) > 0 {
 		format = strings.ReplaceAll(p.place(), "%", "%%") + ": " + format
 	}
-	return badRequest(format, args...)
+	return Invalid(format, args...)
 }
 
-func (p *parser) push(name string) { p.path = append(p.path, step{name, noIndex}) }
-func (p *parser) pop()             { p.path = p.path[:len(p.path)-1] }
+func (p *Parser) push(name string) { p.path = append(p.path, step{name, noIndex}) }
+func (p *Parser) pop()             { p.path = p.path[:len(p.path)-1] }
 
 // at records the current index of the array at the end of the path.
-func (p *parser) at(i int) { p.path[len(p.path)-1].index = i }
+func (p *Parser) at(i int) { p.path[len(p.path)-1].index = i }
 
-func (p *parser) place() string {
+func (p *Parser) place() string {
 	var b strings.Builder
 	for i, s := range p.path {
 		if i > 0 {
@@ -95,7 +99,7 @@ func (p *parser) place() string {
 }
 
 // within formats the current path for a warning.
-func (p *parser) within() string {
+func (p *Parser) within() string {
 	if len(p.path) == 0 {
 		return ""
 	}
@@ -103,11 +107,11 @@ func (p *parser) within() string {
 }
 
 // syntax converts an error of the JSON library to an Error.
-func (p *parser) syntax(err error) error { return badRequest("%v", err) }
+func (p *Parser) syntax(err error) error { return Invalid("%v", err) }
 
 // object calls member for every member of the object that comes next. member
 // must consume the value.
-func (p *parser) object(member func(key []byte) error) error {
+func (p *Parser) object(member func(key []byte) error) error {
 	if kind := p.dec.PeekKind(); kind != '{' {
 		return p.wrongKind("an object", kind)
 	}
@@ -130,8 +134,8 @@ func (p *parser) object(member func(key []byte) error) error {
 	return nil
 }
 
-// array calls element for every element of the array that comes next.
-func (p *parser) array(element func(i int) error) error {
+// Array calls element for every element of the array that comes next.
+func (p *Parser) Array(element func(i int) error) error {
 	if kind := p.dec.PeekKind(); kind != '[' {
 		return p.wrongKind("an array", kind)
 	}
@@ -155,12 +159,12 @@ func (p *parser) array(element func(i int) error) error {
 	return nil
 }
 
-// objects reads an array of objects that have the same names. It parses them into f one at a time
+// Objects reads an array of objects that have the same names. It parses them into f one at a time
 // and calls each.
-func (p *parser) objects(names *Names, f *Fields, each func() error) error {
-	return p.array(func(i int) error {
+func (p *Parser) Objects(names *Names, f *Fields, each func() error) error {
+	return p.Array(func(i int) error {
 		p.at(i)
-		if err := f.read(p, names, nil); err != nil {
+		if err := f.Read(p, names, nil); err != nil {
 			return err
 		}
 		return each()
@@ -178,7 +182,7 @@ func unquoteKey(quoted []byte) []byte {
 	return key
 }
 
-func (p *parser) wrongKind(want string, kind jsontext.Kind) error {
+func (p *Parser) wrongKind(want string, kind jsontext.Kind) error {
 	if kind == 0 || kind == ']' || kind == '}' {
 		// Let the library describe the syntax error.
 		if _, err := p.dec.ReadToken(); err != nil {
@@ -206,8 +210,8 @@ func kindName(kind jsontext.Kind) string {
 	return "something unreadable"
 }
 
-// raw consumes the next value and returns it as a slice of the body.
-func (p *parser) raw() ([]byte, error) {
+// Raw consumes the next value and returns it as a slice of the body.
+func (p *Parser) Raw() ([]byte, error) {
 	v, err := p.dec.ReadValue()
 	if err != nil {
 		return nil, p.syntax(err)
@@ -221,15 +225,15 @@ func (p *parser) raw() ([]byte, error) {
 }
 
 // since returns the value that was read since offset, without its leading separator.
-func (p *parser) since(offset int64) []byte {
+func (p *Parser) since(offset int64) []byte {
 	end := p.dec.InputOffset()
-	return bytes.TrimLeft(p.body[offset:end:end], blanks+",:")
+	return bytes.TrimLeft(p.body[offset:end:end], Blanks+",:")
 }
 
 // tagged reads an object in which the member tag determines the meaning of the others. The tag may
 // come last, so a first pass finds its value ("" if absent), and read then parses the object from
 // the start.
-func (p *parser) tagged(tag string, read func(word string) error) error {
+func (p *Parser) tagged(tag string, read func(word string) error) error {
 	object, word, err := p.findTag(tag)
 	if err != nil {
 		return err
@@ -247,7 +251,7 @@ func (p *parser) tagged(tag string, read func(word string) error) error {
 
 // survey consumes an object and returns it together with the string value of the member tag. tag
 // must be a single lowercase word.
-func (p *parser) findTag(tag string) (object []byte, word string, err error) {
+func (p *Parser) findTag(tag string) (object []byte, word string, err error) {
 	before := p.dec.InputOffset()
 	err = p.object(func(key []byte) error {
 		isTag := word == "" && bytes.EqualFold(bytes.Trim(key, "_-"), []byte(tag))
@@ -264,18 +268,18 @@ func (p *parser) findTag(tag string) (object []byte, word string, err error) {
 }
 
 // skip consumes the value of an unknown member.
-func (p *parser) skip() error {
-	_, err := p.raw()
+func (p *Parser) skip() error {
+	_, err := p.Raw()
 	return err
 }
 
 // quoted consumes a string and returns it with its quotes. It returns nil for null.
-func (p *parser) quoted() ([]byte, error) {
+func (p *Parser) quoted() ([]byte, error) {
 	switch kind := p.dec.PeekKind(); kind {
 	case 'n':
 		return nil, p.skip()
 	case '"':
-		return p.raw()
+		return p.Raw()
 	default:
 		return nil, p.wrongKind("a string", kind)
 	}
@@ -288,9 +292,9 @@ func verbatim(quoted []byte) (inner []byte, ok bool) {
 	return inner, bytes.IndexByte(inner, '\\') < 0
 }
 
-// freeTextOf unquotes free text that is only stored, replacing characters that PostgreSQL cannot
+// FreeTextOf unquotes free text that is only stored, replacing characters that PostgreSQL cannot
 // store. previous is as in nameOf.
-func freeTextOf(quoted []byte, previous string) string {
+func FreeTextOf(quoted []byte, previous string) string {
 	if inner, ok := verbatim(quoted); ok {
 		return shared(inner, previous)
 	}

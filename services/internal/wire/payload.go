@@ -20,13 +20,13 @@ func CheckPayload(payload []byte) error {
 	if tooDeep(payload) {
 		return fmt.Errorf("nested deeper than %d levels", MaxDepth)
 	}
-	p := decoders.Get().(*parser)
+	p := decoders.Get().(*Parser)
 	defer func() {
 		p.read(nil) // drop the reference to the payload
 		decoders.Put(p)
 	}()
 	p.read(payload)
-	if _, err := p.dec.ReadValue(); err != nil || len(bytes.TrimLeft(payload[p.dec.InputOffset():], blanks)) > 0 {
+	if _, err := p.dec.ReadValue(); err != nil || len(bytes.TrimLeft(payload[p.dec.InputOffset():], Blanks)) > 0 {
 		return errors.New("not one JSON value")
 	}
 	return nil

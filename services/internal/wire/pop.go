@@ -31,7 +31,7 @@ const (
 )
 
 // ErrConflationAutoAck rejects an autoAck pop of a group whose stored policy is to conflate.
-var ErrConflationAutoAck = badRequest("autoAck=true is not allowed, because the consumer group uses conflation; pop with a lease and acknowledge")
+var ErrConflationAutoAck = Invalid("autoAck=true is not allowed, because the consumer group uses conflation; pop with a lease and acknowledge")
 
 // Subscription modes after normalisation.
 const (
@@ -101,10 +101,10 @@ func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 		Batch:        popInt(f, "batch", 0),
 		Partitions:   max(popInt(f, "partitions", DefaultPartitions), 0),
 		LeaseSeconds: max(popInt(f, "leaseSeconds", 0), 0),
-		AutoAck:      autoAck(f),
-		Wait:         popBool(f, "wait"),
+		AutoAck:      AutoAck(f),
+		Wait:         PopBool(f, "wait"),
 		Timeout:      time.Duration(popInt(f, "timeout", int(min(d.Timeout.Milliseconds(), math.MaxInt32)))) * time.Millisecond,
-		Group:        groupOrDefault(f.Name(KindGroup, KindGroup)),
+		Group:        GroupOrDefault(f.Name(KindGroup, KindGroup)),
 		SubMode:      subscriptionMode(f, d.SubMode),
 		Namespace:    f.Name(KindNamespace, KindNamespace),
 		Task:         f.Name(KindTask, KindTask),
@@ -115,12 +115,12 @@ func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 	if q.Timeout < 0 {
 		rejectPop(f, "timeout", "0 or more milliseconds")
 	}
-	q.Autopilot, q.Concurrent = popBool(f, "autopilot"), popBool(f, "concurrent")
+	q.Autopilot, q.Concurrent = PopBool(f, "autopilot"), PopBool(f, "concurrent")
 	q.PartitionsGiven, q.Conflation = f.Has("partitions"), conflation(f, &q)
 	if len(q.Group)+len(q.Namespace)+len(q.Task) > MaxSubscriptionBytes {
-		f.Fail(badRequest("consumerGroup, namespace and task: longer than %d bytes together", MaxSubscriptionBytes))
+		f.Fail(Invalid("consumerGroup, namespace and task: longer than %d bytes together", MaxSubscriptionBytes))
 	}
-	at, text := f.instant("subscriptionFrom")
+	at, text := f.Instant("subscriptionFrom")
 	switch {
 	case strings.EqualFold(text, timeNow):
 		q.SubFrom = timeNow // resolved with the database clock
@@ -131,16 +131,16 @@ func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 	case f.Has(KindGroup) && !f.Given(KindGroup):
 		rejectPop(f, KindGroup, "a name, or no such parameter for the default group,")
 	case q.Group == QueueModeGroup && (q.SubFrom != "" || q.SubMode == ModeNew && f.Given("subscriptionMode")):
-		f.Fail(badRequest("subscriptionMode=new and subscriptionFrom need a consumerGroup, because the default group always starts at the oldest message"))
+		f.Fail(Invalid("subscriptionMode=new and subscriptionFrom need a consumerGroup, because the default group always starts at the oldest message"))
 	}
 	return Pop{Query: q, Warnings: f.Warnings(), Relative: relativeTime.MatchString(text)}, f.err
 }
 
-// autoAck reads the parameter under either of its names. The original Queen has renamed it to commitOnDelivery.
-func autoAck(f *Fields) bool {
-	on, commit := popBool(f, "autoAck"), popBool(f, "commitOnDelivery")
+// AutoAck reads the parameter under either of its names. The original Queen has renamed it to commitOnDelivery.
+func AutoAck(f *Fields) bool {
+	on, commit := PopBool(f, "autoAck"), PopBool(f, "commitOnDelivery")
 	if on != commit && f.Has("autoAck") && f.Has("commitOnDelivery") {
-		f.Fail(badRequest("autoAck=%t contradicts commitOnDelivery=%t: they are two names of one parameter, so send one, or the same value for both", on, commit))
+		f.Fail(Invalid("autoAck=%t contradicts commitOnDelivery=%t: they are two names of one parameter, so send one, or the same value for both", on, commit))
 	}
 	return on || commit
 }
@@ -150,12 +150,12 @@ func conflation(f *Fields, q *PopQuery) Conflation {
 	switch {
 	case !f.Has("conflation"):
 		return ConflationAbsent
-	case !popBool(f, "conflation"):
+	case !PopBool(f, "conflation"):
 		return ConflationOff
-	case q.Group == groupOrDefault(""):
-		f.Fail(badRequest("conflation=true needs a consumerGroup, because the policy is stored for a group"))
+	case q.Group == GroupOrDefault(""):
+		f.Fail(Invalid("conflation=true needs a consumerGroup, because the policy is stored for a group"))
 	case q.AutoAck:
-		f.Fail(badRequest("conflation=true is not allowed with autoAck=true; pop with a lease and acknowledge"))
+		f.Fail(Invalid("conflation=true is not allowed with autoAck=true; pop with a lease and acknowledge"))
 	}
 	return ConflationOn
 }
@@ -173,7 +173,7 @@ func subscriptionMode(f *Fields, fallback string) string {
 }
 
 func rejectPop(f *Fields, name, allowed string) {
-	f.Fail(badRequest("%s=%q: %s is allowed", name, clip(f.Raw(name)), allowed))
+	f.Fail(Invalid("%s=%q: %s is allowed", name, clip(f.Raw(name)), allowed))
 }
 
 // popInt and popBool reject an empty value, although other routes treat it as absent. A client that
@@ -192,7 +192,8 @@ func popInt(f *Fields, name string, fallback int) int {
 	return n
 }
 
-func popBool(f *Fields, name string) bool {
+// PopBool reads a boolean parameter of a pop.
+func PopBool(f *Fields, name string) bool {
 	value, ok := f.boolean(name, false)
 	if !ok || f.Has(name) && !f.Given(name) {
 		rejectPop(f, name, "true or false")

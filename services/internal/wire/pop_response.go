@@ -55,7 +55,7 @@ func (o *Original) appendMember(dst []byte) []byte {
 		return dst
 	}
 	dst = appendUUID(append(dst, `,"replayOf":{"id":`...), o.ID)
-	return append(appendString(append(dst, `,"transactionId":`...), o.TransactionID), '}')
+	return append(AppendString(append(dst, `,"transactionId":`...), o.TransactionID), '}')
 }
 
 // PopTail holds the fields that consecutive messages usually share.
@@ -73,15 +73,15 @@ type PopTail struct {
 // AppendPopStart begins the response of a pop. Append the messages next, then call AppendPopEnd.
 func AppendPopStart(dst []byte, h PopHeader) []byte {
 	dst = append(dst, `{"success":true,"queue":`...)
-	dst = appendString(dst, h.Queue)
+	dst = AppendString(dst, h.Queue)
 	dst = append(dst, `,"partition":`...)
-	dst = appendString(dst, h.Partition)
+	dst = AppendString(dst, h.Partition)
 	dst = append(dst, `,"partitionId":`...)
-	dst = appendString(dst, h.PartitionID)
+	dst = AppendString(dst, h.PartitionID)
 	dst = append(dst, `,"leaseId":`...)
-	dst = appendString(dst, h.LeaseID)
+	dst = AppendString(dst, h.LeaseID)
 	dst = append(dst, `,"consumerGroup":`...)
-	dst = appendString(dst, h.Group)
+	dst = AppendString(dst, h.Group)
 	return append(dst, `,"messages":[`...)
 }
 
@@ -94,7 +94,7 @@ func AppendPopMessage(dst []byte, first bool, m *PopMessage, tail []byte) []byte
 	dst = append(dst, `{"id":`...)
 	dst = appendUUID(dst, m.ID)
 	dst = append(dst, `,"transactionId":`...)
-	dst = appendString(dst, m.TransactionID)
+	dst = AppendString(dst, m.TransactionID)
 	if m.HasOffset {
 		dst = strconv.AppendInt(append(dst, `,"offset":`...), m.Offset, 10)
 	}
@@ -105,7 +105,7 @@ func AppendPopMessage(dst []byte, first bool, m *PopMessage, tail []byte) []byte
 		dst = append(dst, "null"...)
 	}
 	dst = append(dst, `,"data":`...)
-	dst = appendHeaders(append(dst, m.Data...), m.Headers)
+	dst = AppendHeaders(append(dst, m.Data...), m.Headers)
 	dst = append(dst, `,"producerSub":`...)
 	dst = appendOptional(dst, m.ProducerSub)
 	return append(m.ReplayOf.appendMember(dst), tail...)
@@ -115,15 +115,15 @@ func AppendPopMessage(dst []byte, first bool, m *PopMessage, tail []byte) []byte
 // most of a small message, so they are rendered only once.
 func AppendPopTail(dst []byte, h *PopHeader, t *PopTail) []byte {
 	dst = append(dst, `,"createdAt":`...)
-	dst = appendString(dst, t.CreatedAt)
+	dst = AppendString(dst, t.CreatedAt)
 	dst = append(dst, `,"partitionId":`...)
-	dst = appendString(dst, t.PartitionID)
+	dst = AppendString(dst, t.PartitionID)
 	dst = append(dst, `,"partition":`...)
-	dst = appendString(dst, t.Partition)
+	dst = AppendString(dst, t.Partition)
 	dst = append(dst, `,"leaseId":`...)
-	dst = appendString(dst, h.LeaseID)
+	dst = AppendString(dst, h.LeaseID)
 	dst = append(dst, `,"consumerGroup":`...)
-	dst = appendString(dst, h.Group)
+	dst = AppendString(dst, h.Group)
 	dst = append(dst, `,"deliveryAttempt":`...)
 	dst = strconv.AppendInt(dst, int64(t.Attempt), 10)
 	if t.MessageAttempt > 0 {
@@ -133,7 +133,7 @@ func AppendPopTail(dst []byte, h *PopHeader, t *PopTail) []byte {
 		dst = append(dst, `,"suspect":true`...)
 	}
 	if h.Queue == "" && t.Queue != "" {
-		dst = appendString(append(dst, `,"queue":`...), t.Queue)
+		dst = AppendString(append(dst, `,"queue":`...), t.Queue)
 	}
 	return append(dst, '}')
 }
@@ -160,9 +160,9 @@ func AppendPopEnd(dst []byte, h PopHeader) []byte {
 			dst = append(dst, ',')
 		}
 		dst = append(dst, `{"code":"`+CodeSegmentCorrupt+`","partition":`...)
-		dst = appendString(dst, d.Partition)
+		dst = AppendString(dst, d.Partition)
 		dst = append(dst, `,"partitionId":`...)
-		dst = appendString(dst, d.PartitionID)
+		dst = AppendString(dst, d.PartitionID)
 		dst = append(dst, `,"offset":`...)
 		dst = append(strconv.AppendInt(dst, d.Offset, 10), '}')
 	}

@@ -23,18 +23,18 @@ type PushItem struct {
 const minPushItem = len(`{"queue":"q","payload":1},`)
 
 var (
-	pushNames     = NewNames("items").withoutDelay(`"delayMs" or "deliverAt" inside each item`)
-	pushItemNames = messageNames(memberDelay, memberDeliverAt).withoutDelay(`"delayMs", in milliseconds, or "deliverAt"`)
+	pushNames     = NewNames("items").WithoutDelay(`"delayMs" or "deliverAt" inside each item`)
+	pushItemNames = messageNames(memberDelay, memberDeliverAt).WithoutDelay(`"delayMs", in milliseconds, or "deliverAt"`)
 )
 
 // itemNames returns the members of a message that a transaction or a stream cycle pushes, plus the given ones.
 func itemNames(more ...string) *Names {
-	return messageNames(more...).withoutDelay("a timer, or a delayed item of POST /api/v1/push")
+	return messageNames(more...).WithoutDelay("a timer, or a delayed item of POST /api/v1/push")
 }
 
 // messageNames ignores the producer, which the broker sets itself.
 func messageNames(more ...string) *Names {
-	return NewNames(append([]string{KindQueue, KindPartition, KindTransactionID, "payload", memberHeaders, "traceId"}, more...)...).
+	return NewNames(append([]string{KindQueue, KindPartition, KindTransactionID, "payload", MemberHeaders, "traceId"}, more...)...).
 		Ignoring("producerSub").Mistake("body", "payload").Mistake("partitionKey", KindPartition)
 }
 
@@ -50,14 +50,14 @@ func ReadPush(body []byte) ([]PushItem, Warnings, error) {
 func readPush(body []byte) ([]PushItem, Warnings, error) {
 	items := make([]PushItem, 0, min(bytes.Count(body, []byte(`"payload"`)), len(body)/minPushItem))
 	var delayed delayedError
-	top := readObject(body, pushNames, func(p *parser, _ string) (bool, error) {
+	top := ReadNested(body, pushNames, func(p *Parser, _ string) (bool, error) {
 		var f Fields
 		var last PushItem
-		return true, p.objects(pushItemNames, &f, func() error {
+		return true, p.Objects(pushItemNames, &f, func() error {
 			last = pushItem(&f, &last, f.Raw("payload"))
 			if delay, later := f.delay(len(items)); later {
 				if last.HasTrace {
-					f.Reject("traceId", "a delayed item cannot have one; send it in %q", memberHeaders)
+					f.Reject("traceId", "a delayed item cannot have one; send it in %q", MemberHeaders)
 				}
 				delayed = append(delayed, delay)
 			}
@@ -66,7 +66,7 @@ func readPush(body []byte) ([]PushItem, Warnings, error) {
 		})
 	})
 	if !top.Has("items") {
-		top.Fail(badRequest("missing field `items`: an array of messages is needed, which may be empty"))
+		top.Fail(Invalid("missing field `items`: an array of messages is needed, which may be empty"))
 	}
 	if top.err != nil {
 		return nil, nil, top.err
@@ -90,9 +90,9 @@ func pushItem(f *Fields, last *PushItem, payload []byte) PushItem {
 	item.TraceID, item.HasTrace = f.optionalUUID("traceId")
 	switch {
 	case item.Queue == "":
-		f.Fail(f.failure("missing field `queue`: a name of 1 to 255 characters is needed"))
+		f.Fail(f.Errorf("missing field `queue`: a name of 1 to 255 characters is needed"))
 	case payload == nil:
-		f.Fail(f.failure("missing field `payload`: any JSON value is allowed, null included"))
+		f.Fail(f.Errorf("missing field `payload`: any JSON value is allowed, null included"))
 	}
 	return item
 }

@@ -14,9 +14,9 @@ const (
 	maxPushDelayMs = 3650 * 24 * 60 * 60 * 1000
 )
 
-// withoutDelay rejects the names under which users ask for a delay, unless they are known members. To ignore
+// WithoutDelay rejects the names under which users ask for a delay, unless they are known members. To ignore
 // one would deliver the message early.
-func (n *Names) withoutDelay(advice string) *Names {
+func (n *Names) WithoutDelay(advice string) *Names {
 	for _, name := range []string{
 		memberDelay, memberDeliverAt, "delay", "delaySeconds", "delaySec", "delaySecs", "delayMillis", "delayMilliseconds", "delayUntil", "deliverAfter",
 	} {
@@ -35,7 +35,7 @@ type pushDelay struct {
 // delay reads when an item is due, and reports false if that is now.
 func (f *Fields) delay(item int) (pushDelay, bool) {
 	d := pushDelay{item: item, at: f.Time(memberDeliverAt)}
-	if text, given := f.scalar(memberDelay); given {
+	if text, given := f.Scalar(memberDelay); given {
 		// A delay is often the difference of two times, and then has a fraction.
 		millis, err := strconv.ParseFloat(text, 64)
 		if err != nil || math.IsNaN(millis) || millis < 0 || millis > maxPushDelayMs {

@@ -58,19 +58,19 @@ func AppendPushResults(dst []byte, rs []PushResult) []byte {
 		dst = append(dst, `,"message_id":`...)
 		dst = appendUUID(dst, r.MessageID)
 		dst = append(dst, `,"transaction_id":`...)
-		dst = appendString(dst, r.TransactionID)
+		dst = AppendString(dst, r.TransactionID)
 		dst = append(dst, `,"queueName":`...)
-		dst = appendString(dst, r.QueueName)
+		dst = AppendString(dst, r.QueueName)
 		dst = append(dst, `,"status":"`...)
 		dst = append(dst, r.Status...)
 		dst = append(dst, '"')
 		if r.Error != "" {
 			dst = append(dst, `,"error":`...)
-			dst = appendString(dst, r.Error)
+			dst = AppendString(dst, r.Error)
 		}
 		if r.Detail != "" {
 			dst = append(dst, `,"detail":`...)
-			dst = appendString(dst, r.Detail)
+			dst = AppendString(dst, r.Detail)
 		}
 		if r.PartitionID != uuid.Nil {
 			dst = strconv.AppendInt(append(dst, `,"offset":`...), r.Offset, 10)

@@ -2,25 +2,7 @@ package wire
 
 import (
 	"regexp"
-	"time"
 )
-
-// How many messages one redrive replays. The maximum keeps a call within the usual timeouts of clients.
-const (
-	RedriveLimitDefault = 1000
-	RedriveLimitMax     = 100_000
-)
-
-// Redrive is the body of POST /api/v1/dlq/redrive. Zero values do not filter.
-type Redrive struct {
-	Queue, ConsumerGroup, Partition string
-	From, To                        time.Time
-	ErrorContains, Cause            string
-	ToQueue                         string // Queue, if none was given
-	Limit                           int
-	DryRun                          bool
-	OnlyGroup                       *bool // nil if the request does not say
-}
 
 var causeForm = regexp.MustCompile(`^[0-9a-f]{32}$`)
 

@@ -55,14 +55,14 @@ func (r *Refusal) RetrySeconds() int {
 // when they are empty.
 func AppendRefusal(dst []byte, r *Refusal) []byte {
 	dst = append(dst, `{"error":`...)
-	dst = appendString(dst, r.Code)
+	dst = AppendString(dst, r.Code)
 	if r.Reason != "" {
 		dst = append(dst, `,"reason":`...)
-		dst = appendString(dst, r.Reason)
+		dst = AppendString(dst, r.Reason)
 	}
 	if r.Detail != "" {
 		dst = append(dst, `,"detail":`...)
-		dst = appendString(dst, r.Detail)
+		dst = AppendString(dst, r.Detail)
 	}
 	return append(dst, '}')
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/google/uuid"
 )
 
-// appendString renders a JSON string. Its input was validated with the request or comes from the
+// AppendString renders a JSON string. Its input was validated with the request or comes from the
 // database, so it should be valid UTF-8. Invalid bytes become replacement characters.
-func appendString(dst []byte, s string) []byte {
+func AppendString(dst []byte, s string) []byte {
 	if !needsNoEscape(s) {
 		dst, _ = jsontext.AppendQuote(dst, s) // the error only reports that a character was replaced
 		return dst
@@ -60,7 +60,7 @@ func appendOptional(dst []byte, s string) []byte {
 	if s == "" {
 		return append(dst, "null"...)
 	}
-	return appendString(dst, s)
+	return AppendString(dst, s)
 }
 
 func appendBool(dst []byte, v bool) []byte {

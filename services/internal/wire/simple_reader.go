@@ -34,11 +34,11 @@ const (
 
 // decoders pools parsers that are only used to find the end of a payload. Allocating one costs more
 // than reading a small request.
-var decoders = sync.Pool{New: func() any { return &parser{dec: new(jsontext.Decoder)} }}
+var decoders = sync.Pool{New: func() any { return &Parser{dec: new(jsontext.Decoder)} }}
 
 // readSimplePush is the fast path of ReadPush.
 func readSimplePush(body []byte) (items []PushItem, ok bool) {
-	p := decoders.Get().(*parser)
+	p := decoders.Get().(*Parser)
 	defer func() {
 		p.read(nil) // drop the reference to the body
 		decoders.Put(p)
@@ -55,7 +55,7 @@ func readSimplePush(body []byte) (items []PushItem, ok bool) {
 	return items, u.done()
 }
 
-func (u *simpleReader) pushItem(p *parser, last *PushItem) (item PushItem) {
+func (u *simpleReader) pushItem(p *Parser, last *PushItem) (item PushItem) {
 	var seen uint
 	for more := u.open('{'); more; more = u.next('}') {
 		switch string(u.key()) {
@@ -68,7 +68,7 @@ func (u *simpleReader) pushItem(p *parser, last *PushItem) (item PushItem) {
 		case "payload":
 			u.need(item.Payload == nil)
 			item.Payload = u.payload(p)
-		case memberHeaders:
+		case MemberHeaders:
 			item.Headers = u.headers(p, &seen, last.Headers)
 		default:
 			u.need(false)
@@ -157,12 +157,12 @@ func (u *simpleReader) need(ok bool) {
 }
 
 // done reports whether the whole body was read without giving up.
-func (u *simpleReader) done() bool { return !u.failed && len(bytes.TrimLeft(u.rest, blanks)) == 0 }
+func (u *simpleReader) done() bool { return !u.failed && len(bytes.TrimLeft(u.rest, Blanks)) == 0 }
 
 // take skips whitespace and consumes c if it comes next.
 func (u *simpleReader) take(c byte) bool {
 	if len(u.rest) > 0 && u.rest[0] <= ' ' {
-		u.rest = bytes.TrimLeft(u.rest, blanks)
+		u.rest = bytes.TrimLeft(u.rest, Blanks)
 	}
 	if len(u.rest) == 0 || u.rest[0] != c {
 		return false
@@ -231,7 +231,7 @@ func (u *simpleReader) name(seen *uint, bit uint, previous string) string {
 // offset reads an unsigned integer that is too short to overflow.
 func (u *simpleReader) offset() (n int64) {
 	const maxDigits = 18
-	u.rest = bytes.TrimLeft(u.rest, blanks)
+	u.rest = bytes.TrimLeft(u.rest, Blanks)
 	end := plainDigits(u.rest, 0)
 	if u.need(end != notPlain && end <= maxDigits && (end == 1 || u.rest[0] != '0')); u.failed {
 		return 0
@@ -245,7 +245,7 @@ func (u *simpleReader) offset() (n int64) {
 
 // headers reads the headers of an item. Their form says nothing about that of the payloads, so they
 // leave notPlainSeen as it is.
-func (u *simpleReader) headers(p *parser, seen *uint, previous []byte) []byte {
+func (u *simpleReader) headers(p *Parser, seen *uint, previous []byte) []byte {
 	u.need(*seen&(1<<bitHeaders) == 0)
 	*seen |= 1 << bitHeaders
 	notPlainSeen := u.notPlainSeen
@@ -255,7 +255,7 @@ func (u *simpleReader) headers(p *parser, seen *uint, previous []byte) []byte {
 	return parsed
 }
 
-func (u *simpleReader) payload(p *parser) []byte {
+func (u *simpleReader) payload(p *Parser) []byte {
 	if !u.notPlainSeen {
 		if n := plainValue(u.rest, 0, plainDepth); n != notPlain {
 			value := u.rest[:n:n]
@@ -265,7 +265,7 @@ func (u *simpleReader) payload(p *parser) []byte {
 		u.notPlainSeen = true
 	}
 	p.read(u.rest)
-	value, err := p.raw()
+	value, err := p.Raw()
 	if u.need(err == nil && utf8.Valid(value)); !u.failed {
 		u.rest = u.rest[p.dec.InputOffset():]
 	}

@@ -55,7 +55,7 @@ func ReadStreamQuery(body []byte) (StreamQuery, Warnings, error) {
 	required := func(name, kind string) string {
 		value := f.Name(name, kind)
 		if value == "" {
-			f.Fail(f.failure("%s is required: a string that is not empty", name))
+			f.Fail(f.Errorf("%s is required: a string that is not empty", name))
 		}
 		return value
 	}
@@ -69,13 +69,13 @@ func ReadStreamQuery(body []byte) (StreamQuery, Warnings, error) {
 // ReadStateRead reads the body of POST /streams/v1/state/get.
 func ReadStateRead(body []byte) (StateRead, Warnings, error) {
 	var r StateRead
-	f := readObject(body, stateReadNames, func(p *parser, name string) (bool, error) {
+	f := ReadNested(body, stateReadNames, func(p *Parser, name string) (bool, error) {
 		if name != "keys" || p.dec.PeekKind() != '[' {
 			return false, nil
 		}
-		return true, p.array(func(i int) error {
+		return true, p.Array(func(i int) error {
 			p.at(i)
-			value, err := p.raw()
+			value, err := p.Raw()
 			if err != nil {
 				return err
 			}
@@ -89,10 +89,10 @@ func ReadStateRead(body []byte) (StateRead, Warnings, error) {
 	})
 	r.QueryID, r.PartitionID = f.requiredUUID("query_id"), f.requiredUUID("partition_id")
 	r.KeyPrefix = f.stateKey("key_prefix")
-	if keys := f.get("keys"); keys != nil && keys[0] != '[' {
+	if keys := f.Value("keys"); keys != nil && keys[0] != '[' {
 		f.Invalid("keys", "an array of strings")
 	}
-	switch text, given := f.scalar("ripe_at_or_before"); {
+	switch text, given := f.Scalar("ripe_at_or_before"); {
 	case jsontext.Value(text).Kind() == '0' && json.Valid([]byte(text)):
 		r.RipeAt = json.Number(text)
 	case given:
@@ -104,14 +104,14 @@ func ReadStateRead(body []byte) (StateRead, Warnings, error) {
 func (f *Fields) requiredUUID(name string) uuid.UUID {
 	id, given := f.optionalUUID(name)
 	if !given {
-		f.Fail(f.failure("%s is required: a UUID", name))
+		f.Fail(f.Errorf("%s is required: a UUID", name))
 	}
 	return id
 }
 
 // stateKey returns a state key, or "" if it is not given.
 func (f *Fields) stateKey(name string) string {
-	value := f.get(name)
+	value := f.Value(name)
 	if value == nil {
 		return ""
 	}

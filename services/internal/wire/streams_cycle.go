@@ -63,32 +63,32 @@ type cycleReader struct {
 // operation that exceeds the limit.
 func ReadCycle(body []byte) (CycleRequest, Warnings, error) {
 	var c cycleReader
-	f := readObject(body, cycleNames, c.member)
+	f := ReadNested(body, cycleNames, c.member)
 	c.req.QueryID, c.req.PartitionID = f.requiredUUID("query_id"), f.requiredUUID("partition_id")
-	c.req.Group = groupOrDefault(f.Name("consumer_group", KindGroup))
+	c.req.Group = GroupOrDefault(f.Name("consumer_group", KindGroup))
 	c.req.ReleaseLease = f.Bool("release_lease", true)
 	if a := c.req.Ack; a != nil && a.OK && !c.req.ReleaseLease && a.TransactionID == "" && !a.HasOffset {
 		switch {
 		case !c.counted:
-			f.Fail(f.failure(`when "release_lease" is false, the ack needs "transactionId", "offset" or "count"`))
+			f.Fail(f.Errorf(`when "release_lease" is false, the ack needs "transactionId", "offset" or "count"`))
 		case a.Count > 0 && len(c.req.StateOps)+len(c.req.Sinks) == 0:
 			f.Warn(`a cycle that writes nothing and keeps its lease acknowledges the next messages each time that it is sent; ` +
 				`add "transactionId" to its ack to make it safe to repeat`)
 		}
 	}
 	if c.failed && len(c.req.StateOps)+len(c.req.Sinks) > 0 {
-		f.Fail(f.failure(`a cycle whose ack is "failed" cannot have state_ops or push_items, because its batch comes again; use "retry" to store them all the same`))
+		f.Fail(f.Errorf(`a cycle whose ack is "failed" cannot have state_ops or push_items, because its batch comes again; use "retry" to store them all the same`))
 	}
 	return c.req, f.Warnings(), f.err
 }
 
-func (c *cycleReader) member(p *parser, name string) (bool, error) {
+func (c *cycleReader) member(p *Parser, name string) (bool, error) {
 	switch {
 	case p.dec.PeekKind() == 'n':
 	case name == "state_ops":
-		return true, p.objects(stateOpNames, &c.element, c.stateOp)
+		return true, p.Objects(stateOpNames, &c.element, c.stateOp)
 	case name == "push_items":
-		return true, p.objects(sinkNames, &c.element, c.sink)
+		return true, p.Objects(sinkNames, &c.element, c.sink)
 	case name == "ack":
 		return true, c.ack(p)
 	}
@@ -101,12 +101,12 @@ func (c *cycleReader) stateOp() error {
 	if word, ok := MatchWord(op.Type, "upsert", "delete"); ok {
 		op.Type = word
 		if !f.Given("key") {
-			f.Fail(f.failure("missing field `key`: a string is needed"))
+			f.Fail(f.Errorf("missing field `key`: a string is needed"))
 		}
 	}
 	if op.Type == "upsert" {
 		if op.Value = f.Raw("value"); op.Value == nil {
-			f.Fail(f.failure("missing field `value`: an upsert needs one"))
+			f.Fail(f.Errorf("missing field `value`: an upsert needs one"))
 		}
 	}
 	if f.Given("expected_version") {
@@ -130,9 +130,9 @@ func (c *cycleReader) sink() error {
 	return f.err
 }
 
-func (c *cycleReader) ack(p *parser) error {
+func (c *cycleReader) ack(p *Parser) error {
 	f := &c.element
-	if err := f.read(p, cycleAckNames, nil); err != nil {
+	if err := f.Read(p, cycleAckNames, nil); err != nil {
 		return err
 	}
 	item := ackItem(f, &AckItem{})

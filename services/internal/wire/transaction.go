@@ -43,7 +43,7 @@ func (r *TxRequest) HasRiders() bool { return r.KV != nil || r.Timers != nil }
 func (r *TxRequest) Check() error {
 	for i := range r.Ops {
 		if problem := r.Ops[i].Ack.missing(); r.Ops[i].Kind == TxAck && problem != "" {
-			return badRequest("operations, at index %d of the results: %s", i, problem)
+			return Invalid("operations, at index %d of the results: %s", i, problem)
 		}
 	}
 	return nil
@@ -74,24 +74,24 @@ type txReader struct {
 // ReadTransaction reads the body of POST /api/v1/transaction.
 func ReadTransaction(body []byte) (TxRequest, Warnings, error) {
 	var t txReader
-	f := readObject(body, txNames, t.member)
+	f := ReadNested(body, txNames, t.member)
 	switch {
 	case f.err != nil:
 		return TxRequest{}, nil, f.err
 	case len(t.req.RequiredLeases) > 0 && !slices.ContainsFunc(t.req.Ops, func(op TxOp) bool { return op.Kind == TxAck }):
-		return TxRequest{}, nil, badRequest("requiredLeases: only an ack checks a lease, so add one for a leased message, or leave the list out")
+		return TxRequest{}, nil, Invalid("requiredLeases: only an ack checks a lease, so add one for a leased message, or leave the list out")
 	case t.operations > 0 || t.req.HasRiders():
 		return t.req, f.Warnings(), nil
 	case !f.Has("operations"):
-		return TxRequest{}, nil, badRequest("missing field `operations`: an array of push and ack operations is needed, or one of kv or timers operations beside it")
+		return TxRequest{}, nil, Invalid("missing field `operations`: an array of push and ack operations is needed, or one of kv or timers operations beside it")
 	}
-	return TxRequest{}, nil, badRequest("operations: empty; at least one push or ack operation is needed, or one of kv or timers beside them")
+	return TxRequest{}, nil, Invalid("operations: empty; at least one push or ack operation is needed, or one of kv or timers beside them")
 }
 
-func (t *txReader) member(p *parser, name string) (bool, error) {
+func (t *txReader) member(p *Parser, name string) (bool, error) {
 	switch {
 	case name == "operations":
-		return true, p.array(func(i int) error {
+		return true, p.Array(func(i int) error {
 			p.at(i)
 			t.operations++
 			return p.tagged("type", func(word string) error { return t.readOperation(p, word) })
@@ -106,17 +106,17 @@ func (t *txReader) member(p *parser, name string) (bool, error) {
 	return true, p.leases(&t.req)
 }
 
-func (t *txReader) readOperation(p *parser, sent string) error {
+func (t *txReader) readOperation(p *Parser, sent string) error {
 	f := &t.operation
 	switch word, _ := MatchWord(sent, operationTypes...); word {
 	case "push":
 		return t.push(p)
 	case "ack":
-		if err := f.read(p, txAckNames, nil); err != nil {
+		if err := f.Read(p, txAckNames, nil); err != nil {
 			return err
 		}
 		t.lastAck = ackItem(f, &t.lastAck)
-		t.lastAck.Group = groupOrDefault(t.lastAck.Group)
+		t.lastAck.Group = GroupOrDefault(t.lastAck.Group)
 		t.req.Ops = append(t.req.Ops, TxOp{Kind: TxAck, Ack: t.lastAck})
 		return f.err
 	case "kv":
@@ -124,26 +124,26 @@ func (t *txReader) readOperation(p *parser, sent string) error {
 	case "timer", "timers":
 		return p.misplaced(word, "timers")
 	}
-	if err := f.read(p, txTypeNames, nil); err != nil { // such as a misspelt "type"
+	if err := f.Read(p, txTypeNames, nil); err != nil { // such as a misspelt "type"
 		return err
 	}
 	return &Error{http.StatusBadRequest, unknownOperation}
 }
 
 // misplaced rejects a key or timer operation that was put among the pushes and acks.
-func (p *parser) misplaced(kind, array string) error {
+func (p *Parser) misplaced(kind, array string) error {
 	return p.fail("a %q operation is not allowed here; it belongs into the array %q at the TOP LEVEL of the request, beside %q",
 		kind, array, "operations")
 }
 
 // push reads a push operation, which either has a list of items or is itself a single item.
-func (t *txReader) push(p *parser) error {
+func (t *txReader) push(p *Parser) error {
 	f := &t.operation
-	err := f.read(p, txPushNames, func(p *parser, name string) (bool, error) {
+	err := f.Read(p, txPushNames, func(p *Parser, name string) (bool, error) {
 		if name != "items" || p.dec.PeekKind() == 'n' {
 			return false, nil
 		}
-		return true, p.objects(txItemNames, &t.item, func() error { return t.add(&t.item) })
+		return true, p.Objects(txItemNames, &t.item, func() error { return t.add(&t.item) })
 	})
 	switch {
 	case err != nil:
@@ -153,7 +153,7 @@ func (t *txReader) push(p *parser) error {
 	}
 	for _, name := range txItemNames.known {
 		if f.Given(name) {
-			return f.failure(`member %q is not allowed beside "items"; put it into each item`, name)
+			return f.Errorf(`member %q is not allowed beside "items"; put it into each item`, name)
 		}
 	}
 	return nil
@@ -173,7 +173,7 @@ func txPush(f *Fields, last *PushItem) TxOp {
 	case payload == nil:
 		payload = data
 	case data != nil && !f.same(payload, data):
-		f.Fail(f.failure(`"data" and "payload" differ; they are two names of one member, so send one`))
+		f.Fail(f.Errorf(`"data" and "payload" differ; they are two names of one member, so send one`))
 	}
 	*last = pushItem(f, last, payload)
 	return TxOp{Kind: TxPush, Push: *last}
@@ -192,8 +192,8 @@ func (f *Fields) optionalUUID(name string) (id uuid.UUID, given bool) {
 	return id, true
 }
 
-func (p *parser) leases(req *TxRequest) error {
-	return p.array(func(i int) error {
+func (p *Parser) leases(req *TxRequest) error {
+	return p.Array(func(i int) error {
 		p.at(i)
 		quoted, err := p.quoted()
 		if quoted == nil {
@@ -211,7 +211,7 @@ func (p *parser) leases(req *TxRequest) error {
 }
 
 // operations reads an array of operations on keys or timers and stores it unless it is empty.
-func (p *parser) operations(into *json.RawMessage, set operationSet) error {
+func (p *Parser) operations(into *json.RawMessage, set operationSet) error {
 	if kind := p.dec.PeekKind(); kind != '[' {
 		return p.wrongKind("an array of operations at the TOP LEVEL of the request", kind)
 	}

@@ -60,10 +60,10 @@ const (
 
 // AppendTxResponse renders the response to a transaction. The results form one flat array in
 // request order: the operations, with one result per push item, then the kv array, then the timers
-// array. The "index" of a result is its position in the flat array.
+// Array. The "index" of a result is its position in the flat array.
 func AppendTxResponse(dst []byte, r TxResponse) []byte {
 	dst = append(dst, `{"transactionId":`...)
-	dst = appendString(dst, r.TransactionID)
+	dst = AppendString(dst, r.TransactionID)
 	dst = append(dst, `,"success":`...)
 	dst = appendBool(dst, r.Success)
 	if !r.Success {
@@ -88,12 +88,12 @@ func appendTxFailure(dst []byte, r *TxResponse) []byte {
 		dst = append(dst, `,"ok":false`...)
 	}
 	dst = append(dst, `,"reason":`...)
-	dst = appendString(dst, r.Reason)
+	dst = AppendString(dst, r.Reason)
 	dst = append(dst, `,"error":`...)
-	dst = appendString(dst, r.Error)
+	dst = AppendString(dst, r.Error)
 	if r.Detail != "" {
 		dst = append(dst, `,"detail":`...)
-		dst = appendString(dst, r.Detail)
+		dst = AppendString(dst, r.Detail)
 	}
 	if r.Lost == nil || !r.Lost.Known {
 		return dst
@@ -101,7 +101,7 @@ func appendTxFailure(dst []byte, r *TxResponse) []byte {
 	dst = append(dst, `,"failedIndex":`...)
 	dst = strconv.AppendInt(dst, int64(r.Lost.Index), 10)
 	dst = append(dst, `,"kvReason":`...)
-	dst = appendString(dst, r.Lost.Reason)
+	dst = AppendString(dst, r.Lost.Reason)
 	dst = append(dst, `,"version":`...)
 	dst = strconv.AppendInt(dst, r.Lost.Version, 10)
 	dst = append(dst, `,"value":`...)
@@ -116,7 +116,7 @@ func appendTxResult(dst []byte, i int, r *TxResult) []byte {
 	dst = strconv.AppendInt(dst, int64(i), 10)
 	if r.Op == TxAck {
 		dst = append(dst, `,"type":"ack","success":true,"transactionId":`...)
-		dst = appendString(dst, r.TransactionID)
+		dst = AppendString(dst, r.TransactionID)
 		dst = append(dst, `,"error":null,"dlq":`...)
 		dst = appendBool(dst, r.DLQ)
 		if r.Unapplied {
@@ -125,11 +125,11 @@ func appendTxResult(dst []byte, i int, r *TxResult) []byte {
 		return append(r.appendMembers(dst), '}')
 	}
 	dst = append(dst, `,"type":"push","success":true,"transactionId":`...)
-	dst = appendString(dst, r.TransactionID)
+	dst = AppendString(dst, r.TransactionID)
 	dst = append(dst, `,"messageId":`...)
 	dst = appendUUID(dst, r.MessageID)
 	dst = append(dst, `,"queueName":`...)
-	dst = appendString(dst, r.QueueName)
+	dst = AppendString(dst, r.QueueName)
 	if r.Duplicate {
 		dst = append(dst, `,"duplicate":true`...)
 	}
@@ -144,7 +144,7 @@ const (
 
 // AppendRiderResults renders the results of key or timer operations. results is an array with one
 // object per operation. Each object keeps its members and gains "index" (its position in the flat
-// array, starting at first), "type" and "opIndex" (its position in results). n is the number of
+// Array, starting at first), "type" and "opIndex" (its position in results). n is the number of
 // results.
 func AppendRiderResults(dst []byte, kind string, first int, results json.RawMessage) (out []byte, n int, err error) {
 	dec := jsontext.NewDecoder(bytes.NewBuffer(results), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))

@@ -20,8 +20,8 @@ func (f *Fields) Given(name string) bool { return f.given(f.names.index(name)) }
 // Raw returns the JSON of a member, which may be null. It returns nil if the member is absent.
 func (f *Fields) Raw(name string) []byte { return f.fields[f.names.index(name)].value }
 
-// get is like Raw but returns nil unless the value is Given.
-func (f *Fields) get(name string) []byte {
+// Value is like Raw but returns nil unless the value is Given.
+func (f *Fields) Value(name string) []byte {
 	if i := f.names.index(name); f.given(i) {
 		return f.fields[i].value
 	}
@@ -37,13 +37,14 @@ func (f *Fields) Invalid(name, allowed string) {
 	f.Reject(name, "%s is allowed here, got %s", allowed, clip(f.Raw(name)))
 }
 
-func (f *Fields) wrongKind(name, allowed string) {
+// WrongKind records that the value of a name is not of the allowed kind.
+func (f *Fields) WrongKind(name, allowed string) {
 	f.Reject(name, "%s is allowed here, got %s", allowed, kindName(jsontext.Value(f.Raw(name)).Kind()))
 }
 
-// scalar returns a value as text, without quotes and surrounding whitespace.
-func (f *Fields) scalar(name string) (text string, given bool) {
-	value := f.get(name)
+// Scalar returns a value as text, without quotes and surrounding whitespace.
+func (f *Fields) Scalar(name string) (text string, given bool) {
+	value := f.Value(name)
 	if len(value) > MaxTextBytes {
 		f.tooLong(name, MaxTextBytes)
 		return "", false
@@ -76,13 +77,13 @@ func (f *Fields) tooLong(name string, limit int) { f.Reject(name, "must have at 
 
 // textStart returns a string. Of one that exceeds limit it may return only a start that does too.
 func (f *Fields) textStart(name, previous string, limit int) string {
-	switch value := f.get(name); {
+	switch value := f.Value(name); {
 	case value == nil || f.query:
 		return string(value)
 	case value[0] == '"':
-		return freeTextOf(quotedStart(value, limit), previous)
+		return FreeTextOf(quotedStart(value, limit), previous)
 	}
-	f.wrongKind(name, "a string")
+	f.WrongKind(name, "a string")
 	return ""
 }
 
@@ -91,7 +92,7 @@ func (f *Fields) textStart(name, previous string, limit int) string {
 func (f *Fields) Name(name, kind string) string { return f.name(name, kind, "") }
 
 func (f *Fields) name(name, kind, previous string) string {
-	value := f.get(name)
+	value := f.Value(name)
 	switch {
 	case value == nil:
 		return ""
@@ -102,7 +103,7 @@ func (f *Fields) name(name, kind, previous string) string {
 	case (kind == KindPartition || kind == KindTransactionID) && jsontext.Value(value).Kind() == '0':
 		value = []byte(`"` + string(value) + `"`)
 	default:
-		f.wrongKind(name, "a string")
+		f.WrongKind(name, "a string")
 		return ""
 	}
 	s, problem := nameOf(value, kind, previous)
@@ -114,7 +115,7 @@ func (f *Fields) name(name, kind, previous string) string {
 
 // Int returns a whole number from lowest to highest. It may be sent as a string.
 func (f *Fields) Int(name string, fallback, lowest, highest int) int {
-	text, given := f.scalar(name)
+	text, given := f.Scalar(name)
 	if !given {
 		return fallback
 	}
@@ -151,7 +152,7 @@ func (f *Fields) Clamped(name string, fallback, lowest, highest int) int {
 
 // anyInt reads a whole number of any size, saturating on overflow.
 func (f *Fields) anyInt(name string) (n int, ok bool) {
-	text, _ := f.scalar(name)
+	text, _ := f.Scalar(name)
 	if !f.query && strings.ContainsAny(text, ".eE") { // JSON encoders write large numbers as 1e+21
 		x, err := strconv.ParseFloat(text, 64)
 		const exact = 1 << 53
@@ -172,13 +173,13 @@ func (f *Fields) Bool(name string, fallback bool) bool {
 	case f.Raw(name)[0] == '"':
 		f.Invalid(name, "true or false")
 	default:
-		f.wrongKind(name, "a boolean")
+		f.WrongKind(name, "a boolean")
 	}
 	return value
 }
 
 func (f *Fields) boolean(name string, fallback bool) (value, ok bool) {
-	text, given := f.scalar(name)
+	text, given := f.Scalar(name)
 	switch text = strings.ToLower(text); {
 	case text == "true", f.query && (text == "1" || text == "yes"):
 		return true, true
@@ -190,7 +191,7 @@ func (f *Fields) boolean(name string, fallback bool) (value, ok bool) {
 
 // Word returns one of the given words in its documented spelling, or "" if the value is not given.
 func (f *Fields) Word(name string, words ...string) string {
-	text, given := f.scalar(name)
+	text, given := f.Scalar(name)
 	word, ok := MatchWord(text, words...)
 	if given && !ok {
 		f.Invalid(name, "one of "+strings.Join(words, ", "))
@@ -200,15 +201,15 @@ func (f *Fields) Word(name string, words ...string) string {
 
 // Time returns an instant in one of the forms of ParseTime. It is zero only if none is given.
 func (f *Fields) Time(name string) time.Time {
-	at, _ := f.instant(name)
+	at, _ := f.Instant(name)
 	return at
 }
 
-// instant is like Time and also returns the text that it parsed, or "".
-func (f *Fields) instant(name string) (at time.Time, text string) {
-	text, _ = f.scalar(name)
+// Instant is like Time and also returns the text that it parsed, or "".
+func (f *Fields) Instant(name string) (at time.Time, text string) {
+	text, _ = f.Scalar(name)
 	if text == "" || f.query && text == "null" {
-		if f.names.strict && f.get(name) != nil {
+		if f.names.strict && f.Value(name) != nil {
 			f.Invalid(name, TimeForms)
 		}
 		return time.Time{}, ""
@@ -216,7 +217,7 @@ func (f *Fields) instant(name string) (at time.Time, text string) {
 	if f.query {
 		text = restorePlus(text)
 	} else if kind := jsontext.Value(f.Raw(name)).Kind(); kind != '"' && kind != '0' {
-		f.wrongKind(name, "a string")
+		f.WrongKind(name, "a string")
 	}
 	at, ok := ParseTime(text, time.Now())
 	if !ok {

@@ -39,9 +39,9 @@ func quote(sent string) string {
 	return strconv.QuoteToASCII(sent)
 }
 
-// warnOnce adds at most one warning about a name or word, because the items of a request tend to
+// WarnOnce adds at most one warning about a name or word, because the items of a request tend to
 // repeat a mistake.
-func (p *parser) warnOnce(about string, text func() string) {
+func (p *Parser) WarnOnce(about string, text func() string) {
 	if len(p.warnings) < MaxWarnings && !slices.Contains(p.warned, about) {
 		p.warned = append(p.warned, about)
 		p.warnings = p.warnings.With(text())

@@ -41,7 +41,6 @@ func TestAWordThatWouldHaveNoEffectIsRejected(t *testing.T) {
 		{ack, `{"error":"boom"}`, `needs a "status"`},
 		{ack, `{"ok":false}`, `unknown member "ok"`},
 		{errorOf(wire.ReadAckBatch), `{"status":"failed","acknowledgments":[]}`, `unknown member "status"`},
-		{errorOf(wire.ReadEphemeralAcks), `{"queue":"q","acks":[{"id":"1","status":"done"}]}`, "one of completed, failed"},
 		{errorOf(wire.ReadPush), `{"items":[{"queue":"q","payload":1,"idempotencyKey":"k"}]}`, `unknown member "idempotencyKey"`},
 		{errorOf(wire.ReadExtend), `seconds=600`, "invalid character"},
 		{errorOf(wire.ReadKVOperations), `[{"op":"put","nx":true}]`, `unknown member "nx"`},

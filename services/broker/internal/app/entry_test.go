@@ -110,7 +110,7 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 
 	head := admin.Scope{Queue: at.Queue, Group: at.Group, Partition: wire.DefaultPartition}
 	must(f, func(c *entry.Call) (admin.Changed, error) {
-		return f.admin.SeekQueue(ctx, c, at.Queue, at.Group, wire.Seek{ToStart: true})
+		return f.admin.SeekQueue(ctx, c, at.Queue, at.Group, admin.Seek{ToStart: true})
 	})
 	must(f, func(c *entry.Call) (admin.Changed, error) { return f.admin.Pause(ctx, c, at, time.Time{}) })
 	require.Empty(t, f.consume(at, ""), "paused")
@@ -118,15 +118,15 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 	must(f, func(c *entry.Call) (admin.Changed, error) { return f.admin.Resume(ctx, c, at, true) })
 	require.Equal(t, []string{`2`}, f.consume(at, wire.AckDLQ))
 	redriven := must(f, func(c *entry.Call) (settle.Redriven, error) {
-		return f.admin.Redrive(ctx, c, wire.Redrive{Queue: at.Queue})
+		return f.admin.Redrive(ctx, c, admin.Redrive{Queue: at.Queue})
 	})
 	require.EqualValues(t, 2, redriven.Replayed)
 	require.Equal(t, []string{`1{"a":"b"}`, `2`}, f.consume(at, ""))
 
-	purged := must(f, func(c *entry.Call) (admin.Purged, error) { return f.admin.Purge(ctx, c, at.Queue, wire.Purge{}) })
+	purged := must(f, func(c *entry.Call) (admin.Purged, error) { return f.admin.Purge(ctx, c, at.Queue, admin.Purge{}) })
 	require.EqualValues(t, 4, purged[store.PurgeMessages])
 	must(f, func(c *entry.Call) (json.RawMessage, error) { return f.admin.DeleteQueue(ctx, c, at.Queue) })
-	require.ErrorIs(t, f.as(entry.Admin, func(c *entry.Call) error { return errorOf(f.admin.Purge(ctx, c, at.Queue, wire.Purge{})) }), entry.ErrNotFound)
+	require.ErrorIs(t, f.as(entry.Admin, func(c *entry.Call) error { return errorOf(f.admin.Purge(ctx, c, at.Queue, admin.Purge{})) }), entry.ErrNotFound)
 
 	require.Contains(t, f.lines.String(), "subject=shop role=admin tenant="+f.tenant.String()+" operation=delete queue=orders")
 	require.NotContains(t, f.lines.String(), "operation=push")
@@ -182,7 +182,7 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 			return errorOf(f.core.Messages.Ack(ctx, c, wire.AckRequest{Items: []wire.AckItem{item}}))
 		}
 	}
-	seeks := func(to wire.Seek) call {
+	seeks := func(to admin.Seek) call {
 		return func(c *entry.Call) error { return errorOf(f.admin.SeekQueue(ctx, c, "q", "g", to)) }
 	}
 	configures := func(options string) call {
@@ -201,9 +201,9 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 		return errorOf(f.admin.Pause(ctx, c, admin.Scope{Queue: "q", Group: "g"}, time.Unix(1e9, 0)))
 	}
 	deletes := func(c *entry.Call) error { return errorOf(f.admin.DeleteQueue(ctx, c, long)) }
-	purges := func(c *entry.Call) error { return errorOf(f.admin.Purge(ctx, c, "q", wire.Purge{})) }
+	purges := func(c *entry.Call) error { return errorOf(f.admin.Purge(ctx, c, "q", admin.Purge{})) }
 	redrives := func(c *entry.Call) error {
-		return errorOf(f.admin.Redrive(ctx, c, wire.Redrive{Queue: "q"}))
+		return errorOf(f.admin.Redrive(ctx, c, admin.Redrive{Queue: "q"}))
 	}
 	replays := func(c *entry.Call) error { return errorOf(f.admin.Replay(ctx, c, "x", admin.Destination{})) }
 	holdsPushes := func(c *entry.Call) error { return f.admin.SetPushMaintenance(ctx, c, true) }
@@ -217,7 +217,7 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 		{entry.WriteOnly, "POST /ack", "", acks(wire.AckItem{}), 403, forbidden},
 		{entry.WriteOnly, "POST /transaction", "", transacts, 403, forbidden},
 		{entry.ReadOnly, "POST /configure", "", configures("{}"), 403, forbidden},
-		{entry.ReadOnly, group + "/seek", "", seeks(wire.Seek{}), 403, forbidden},
+		{entry.ReadOnly, group + "/seek", "", seeks(admin.Seek{}), 403, forbidden},
 		{entry.ReadOnly, "POST /dlq/redrive", "", redrives, 403, forbidden},
 		{entry.ReadWrite, "DELETE /resources/queues/" + long, "", deletes, 403, forbidden},
 		{entry.ReadWrite, "POST /resources/queues/q/purge", "", purges, 403, forbidden},
@@ -239,9 +239,9 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 		{0, "POST /ack", `{"delayMs":1}`, acks(wire.AckItem{HasDelay: true, DelayMs: 1}), 400, "a delay is allowed only with"},
 		{0, "POST /transaction", `{"operations":[{"type":"push","queue":"` + long + `","payload":1}]}`, transacts, 400, "longer than 255 characters"},
 		{0, "POST /configure", `{"queue":"q","options":{"leaseTime":"x"}}`, configures(`{"leaseTime":"x"}`), 400, "leaseTime"},
-		{0, group + "/seek", `{}`, seeks(wire.Seek{}), 400, wire.SeekTargets},
-		{0, group + "/seek", `{"toEnd":true,"toStart":true}`, seeks(wire.Seek{ToEnd: true, ToStart: true}), 400, "exactly one target"},
-		{0, group + "/seek", `{"offset":0}`, seeks(wire.Seek{Offset: new(int64)}), 400, "an offset belongs to one partition"},
+		{0, group + "/seek", `{}`, seeks(admin.Seek{}), 400, admin.SeekTargets},
+		{0, group + "/seek", `{"toEnd":true,"toStart":true}`, seeks(admin.Seek{ToEnd: true, ToStart: true}), 400, "exactly one target"},
+		{0, group + "/seek", `{"offset":0}`, seeks(admin.Seek{Offset: new(int64)}), 400, "an offset belongs to one partition"},
 		{0, group + "/pause", `{"until":1000000000}`, pauses, 400, "must be in the future"},
 		{0, "DELETE /resources/queues/" + long, "", deletes, 400, "longer than 255 characters"},
 		{0, "POST /resources/queues/q/purge", "", purges, 404, "Queue not found"},

@@ -187,7 +187,7 @@ func (s *Service) replay(
 }
 
 // Redrive replays the dead letters that match a filter. Push maintenance ends it before its next step.
-func (s *Service) Redrive(ctx context.Context, call *entry.Call, req wire.Redrive) (settle.Redriven, error) {
+func (s *Service) Redrive(ctx context.Context, call *entry.Call, req Redrive) (settle.Redriven, error) {
 	f := store.RedriveFilter{ToQueue: cmp.Or(req.ToQueue, req.Queue), DLQFilter: store.DLQFilter{
 		Queue: req.Queue, ConsumerGroup: req.ConsumerGroup, Partition: req.Partition, From: req.From, To: req.To,
 		ErrorContains: req.ErrorContains, Cause: req.Cause,
@@ -196,7 +196,7 @@ func (s *Service) Redrive(ctx context.Context, call *entry.Call, req wire.Redriv
 		return settle.Redriven{}, err
 	}
 	out, err := s.deps.Mover.Redrive(ctx, settle.Redrive{
-		Filter: f, ProducerSub: call.Subject, Limit: min(cmp.Or(req.Limit, wire.RedriveLimitDefault), wire.RedriveLimitMax), DryRun: req.DryRun,
+		Filter: f, ProducerSub: call.Subject, Limit: min(cmp.Or(req.Limit, RedriveLimitDefault), RedriveLimitMax), DryRun: req.DryRun,
 		OnlyGroup: req.OnlyGroup,
 		Step: func(ctx context.Context, step func(context.Context) error) error {
 			if !req.DryRun && s.deps.Modes.PushMaintenance() {

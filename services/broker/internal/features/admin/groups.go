@@ -95,7 +95,7 @@ type Changed struct {
 }
 
 // SeekQueue moves all cursors of a group in a queue.
-func (s *Service) SeekQueue(ctx context.Context, call *entry.Call, queue, group string, seek wire.Seek) (Changed, error) {
+func (s *Service) SeekQueue(ctx context.Context, call *entry.Call, queue, group string, seek Seek) (Changed, error) {
 	at, to, err := enterSeek(call, Scope{Queue: queue, Group: group}, seek, true)
 	if err != nil {
 		return Changed{}, err
@@ -106,7 +106,7 @@ func (s *Service) SeekQueue(ctx context.Context, call *entry.Call, queue, group 
 }
 
 // SeekPartition moves the cursor of a group in one partition.
-func (s *Service) SeekPartition(ctx context.Context, call *entry.Call, scope Scope, seek wire.Seek) (Changed, error) {
+func (s *Service) SeekPartition(ctx context.Context, call *entry.Call, scope Scope, seek Seek) (Changed, error) {
 	at, to, err := enterSeek(call, scope, seek, false)
 	if err != nil {
 		return Changed{}, err
@@ -117,7 +117,7 @@ func (s *Service) SeekPartition(ctx context.Context, call *entry.Call, scope Sco
 }
 
 // PreviewSeek returns what a seek would do, in the whole queue if the scope has no partition.
-func (s *Service) PreviewSeek(ctx context.Context, call *entry.Call, scope Scope, seek wire.Seek) (json.RawMessage, error) {
+func (s *Service) PreviewSeek(ctx context.Context, call *entry.Call, scope Scope, seek Seek) (json.RawMessage, error) {
 	var partition *string
 	if scope.Partition != "" {
 		partition = &scope.Partition
@@ -132,7 +132,7 @@ func (s *Service) PreviewSeek(ctx context.Context, call *entry.Call, scope Scope
 }
 
 // enterSeek also validates the target, and converts it to the store's form.
-func enterSeek(call *entry.Call, scope Scope, seek wire.Seek, wholeQueue bool) (at store.Scope, to store.SeekTo, err error) {
+func enterSeek(call *entry.Call, scope Scope, seek Seek, wholeQueue bool) (at store.Scope, to store.SeekTo, err error) {
 	at, err = enterGroup(call, entry.ControlGroup, scope)
 	instant, isTime := wire.ParseTime(seek.Timestamp, time.Now())
 	byTime, byOffset := seek.ToEnd || seek.Timestamp != "", seek.Offset != nil
@@ -143,7 +143,7 @@ func enterSeek(call *entry.Call, scope Scope, seek wire.Seek, wholeQueue bool) (
 		return at, to, entry.Invalid("an offset belongs to one partition: send it to .../partitions/{partition}/seek; " +
 			"a seek in a whole queue takes toEnd, toStart or timestamp")
 	case byTime && seek.ToStart, byOffset && (byTime || seek.ToStart || *seek.Offset < 0), seek.Timestamp != "" && !isTime:
-		return at, to, entry.Invalid(wire.SeekTargets)
+		return at, to, entry.Invalid(SeekTargets)
 	case seek.ToEnd:
 		return at, store.SeekTo{End: true}, nil
 	}

@@ -105,7 +105,7 @@ func (a *Routes) purgeQueue(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	req, err := httpapi.ParseStrict(c, wire.ReadPurge)
+	req, err := httpapi.ParseStrict(c, ReadPurge)
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (a *Routes) addInternalRoutes() {
 // notify handles POST /internal/api/notify, by which another process reports that it wrote
 // messages.
 func (a *Routes) notify(c *httpapi.Exchange) error {
-	n, err := httpapi.Parse(c, wire.ReadNotify)
+	n, err := httpapi.Parse(c, ReadNotify)
 	if err != nil {
 		return err
 	}

@@ -80,7 +80,7 @@ func (a *Routes) subscribe(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	at, err := httpapi.Parse(c, wire.ReadSubscription)
+	at, err := httpapi.Parse(c, ReadSubscription)
 	if err != nil {
 		return err
 	}
@@ -216,7 +216,7 @@ func (a *Routes) onPartition(c *httpapi.Exchange, at Scope) (err error) {
 
 // seekQueue handles POST /api/v1/consumer-groups/:group/queues/:queue/seek.
 func (a *Routes) seekQueue(c *httpapi.Exchange, at Scope) error {
-	seek, err := httpapi.Parse(c, wire.ReadSeek)
+	seek, err := httpapi.Parse(c, ReadSeek)
 	if err != nil {
 		return err
 	}
@@ -226,7 +226,7 @@ func (a *Routes) seekQueue(c *httpapi.Exchange, at Scope) error {
 
 // seekPartition handles POST .../partitions/:partition/seek.
 func (a *Routes) seekPartition(c *httpapi.Exchange, at Scope) error {
-	seek, err := httpapi.Parse(c, wire.ReadSeek)
+	seek, err := httpapi.Parse(c, ReadSeek)
 	if err != nil {
 		return err
 	}
@@ -237,7 +237,7 @@ func (a *Routes) seekPartition(c *httpapi.Exchange, at Scope) error {
 
 // previewSeek handles POST .../seek-preview, of a queue and of a partition.
 func (a *Routes) previewSeek(c *httpapi.Exchange, at Scope) error {
-	seek, err := httpapi.Parse(c, wire.ReadSeek)
+	seek, err := httpapi.Parse(c, ReadSeek)
 	if err != nil {
 		return err
 	}
@@ -247,7 +247,7 @@ func (a *Routes) previewSeek(c *httpapi.Exchange, at Scope) error {
 
 // pause handles POST .../pause, of a group and of a partition.
 func (a *Routes) pause(c *httpapi.Exchange, at Scope) error {
-	until, err := httpapi.ParseStrict(c, func(body []byte) (time.Time, error) { return wire.ReadPause(body, time.Now()) })
+	until, err := httpapi.ParseStrict(c, func(body []byte) (time.Time, error) { return ReadPause(body, time.Now()) })
 	if err != nil {
 		return err
 	}
@@ -296,7 +296,7 @@ func pauseBody(c *httpapi.Exchange, changed Changed) json.RawMessage {
 
 // skip handles POST .../partitions/:partition/skip.
 func (a *Routes) skip(c *httpapi.Exchange, at Scope) error {
-	offset, err := httpapi.ParseStrict(c, wire.ReadSkip)
+	offset, err := httpapi.ParseStrict(c, ReadSkip)
 	if err != nil {
 		return err
 	}

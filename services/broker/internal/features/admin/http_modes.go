@@ -173,7 +173,7 @@ func (a *Routes) setSwitches(c *httpapi.Exchange) error {
 	if problem := httpapi.UnsupportedCondition(c); problem != "" {
 		return entry.Invalid("%s", problem)
 	}
-	change, err := httpapi.Parse(c, wire.ReadSwitchChange)
+	change, err := httpapi.Parse(c, ReadSwitchChange)
 	if err != nil {
 		return err
 	}

@@ -85,7 +85,7 @@ func (s *Service) DeleteQueue(ctx context.Context, call *entry.Call, queue strin
 type Purged map[store.PurgeKind]int64
 
 // Purge deletes the messages of a queue or of one partition.
-func (s *Service) Purge(ctx context.Context, call *entry.Call, queue string, req wire.Purge) (Purged, error) {
+func (s *Service) Purge(ctx context.Context, call *entry.Call, queue string, req Purge) (Purged, error) {
 	if _, err := enter(call, entry.Purge, Scope{Queue: queue, Partition: req.Partition}); err != nil {
 		return nil, err
 	}

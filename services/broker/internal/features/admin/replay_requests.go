@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"strings"
+	"time"
 
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -44,13 +45,13 @@ func readReplay(body []byte) (Destination, error) {
 }
 
 // readRedrive reads the body of POST /api/v1/dlq/redrive.
-func readRedrive(body []byte) (r wire.Redrive, err error) {
+func readRedrive(body []byte) (r Redrive, err error) {
 	f := wire.ReadOptionalObject(body, redriveNames)
 	rejectNull(f, "consumerGroup", "partition", "errorContains", "toQueue", "dryRun", "cause")
 	filter := dlqFilter(f)
 	r.Queue, r.ConsumerGroup, r.Partition, r.From, r.To = filter.Queue, filter.ConsumerGroup, filter.Partition, filter.From, filter.To
 	r.ErrorContains, r.Cause, r.ToQueue = f.TextUpTo("errorContains", wire.MaxErrorBytes), filter.Cause, cmp.Or(f.Name("toQueue", wire.KindQueue), r.Queue)
-	r.Limit = f.Limit("limit", wire.RedriveLimitDefault, 1, wire.RedriveLimitMax)
+	r.Limit = f.Limit("limit", RedriveLimitDefault, 1, RedriveLimitMax)
 	r.DryRun, r.OnlyGroup = f.Bool("dryRun", false), readOnlyGroup(f)
 	switch {
 	case r.Queue == "":
@@ -63,11 +64,19 @@ func readRedrive(body []byte) (r wire.Redrive, err error) {
 	return r, f.Err()
 }
 
-// rejectNull is for members whose absence makes a request do more. A null there is more likely a mistake than a choice.
-func rejectNull(f *wire.Fields, names ...string) {
-	for _, name := range names {
-		if f.Has(name) && !f.Given(name) {
-			f.Fail(&wire.Error{Text: `member "` + name + `" is null: give it a value or leave it out`})
-		}
-	}
+// How many messages one redrive replays. The maximum keeps a call within the usual timeouts of clients.
+const (
+	RedriveLimitDefault = 1000
+	RedriveLimitMax     = 100_000
+)
+
+// Redrive is the body of POST /api/v1/dlq/redrive. Zero values do not filter.
+type Redrive struct {
+	Queue, ConsumerGroup, Partition string
+	From, To                        time.Time
+	ErrorContains, Cause            string
+	ToQueue                         string // Queue, if none was given
+	Limit                           int
+	DryRun                          bool
+	OnlyGroup                       *bool // nil if the request does not say
 }

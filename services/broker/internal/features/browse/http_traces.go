@@ -45,7 +45,7 @@ func (a *Routes) addTraceRoutes() {
 
 // recordTrace handles POST /api/v1/traces.
 func (a *Routes) recordTrace(c *httpapi.Exchange) error {
-	t, err := httpapi.Parse(c, wire.ReadTrace)
+	t, err := httpapi.Parse(c, ReadTrace)
 	if err != nil {
 		return err
 	}

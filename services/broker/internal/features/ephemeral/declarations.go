@@ -32,25 +32,25 @@ const (
 )
 
 // inForce applies this broker's defaults and ceilings. 0 selects the default of a bound or a lease.
-func inForce(c config.Ephemeral, sent wire.EphemeralOptions) memqueue.Options {
+func inForce(c config.Ephemeral, sent EphemeralOptions) memqueue.Options {
 	value := func(n *int) int { return max(*cmp.Or(n, new(int)), 0) }
-	window := cmp.Or(sent.WindowBuffer, new(wire.EphemeralWindow))
+	window := cmp.Or(sent.WindowBuffer, new(EphemeralWindow))
 	return memqueue.Options{
 		MaxBytes:     min(cmp.Or(int64(value(sent.MaxBytes)), c.QueueMaxBytes), c.QueueMaxBytes),
 		MaxLength:    min(cmp.Or(value(sent.MaxLength), c.QueueMaxLength), c.QueueMaxLength),
-		Policy:       cmp.Or(sent.Policy, wire.PolicyReject),
+		Policy:       cmp.Or(sent.Policy, memqueue.PolicyReject),
 		TTLSeconds:   min(value(sent.TTLSeconds), MaxTTLSeconds),
 		LeaseSeconds: min(cmp.Or(value(sent.LeaseSeconds), c.LeaseSeconds), MaxLeaseSeconds),
 		RetryLimit:   min(max(*cmp.Or(sent.RetryLimit, &c.RetryLimit), 1), MaxRetryLimit),
 		WindowBuffer: memqueue.Window{
-			Ms: min(value(window.Ms), int(wire.MaxEphemeralWait.Milliseconds())), Count: min(value(window.Count), wire.MaxEphemeralItems),
+			Ms: min(value(window.Ms), int(memqueue.MaxEphemeralWait.Milliseconds())), Count: min(value(window.Count), memqueue.MaxEphemeralItems),
 		},
 	}
 }
 
 // clamped returns a warning for each option that is not applied as it was sent.
-func clamped(c config.Ephemeral, sent wire.EphemeralOptions) (w wire.Warnings) {
-	o, window := inForce(c, sent), cmp.Or(sent.WindowBuffer, new(wire.EphemeralWindow))
+func clamped(c config.Ephemeral, sent EphemeralOptions) (w wire.Warnings) {
+	o, window := inForce(c, sent), cmp.Or(sent.WindowBuffer, new(EphemeralWindow))
 	check := func(name string, sent *int, inForce int) {
 		if sent != nil && *sent > inForce {
 			w = w.With(fmt.Sprintf("%s is lowered to its ceiling of %d", name, inForce))
@@ -70,8 +70,8 @@ func clamped(c config.Ephemeral, sent wire.EphemeralOptions) (w wire.Warnings) {
 }
 
 // removedLimits returns a warning for each limit that a declaration removes by omitting it.
-func removedLimits(c config.Ephemeral, previous json.RawMessage, sent wire.EphemeralOptions) (w wire.Warnings) {
-	var stored wire.EphemeralOptions
+func removedLimits(c config.Ephemeral, previous json.RawMessage, sent EphemeralOptions) (w wire.Warnings) {
+	var stored EphemeralOptions
 	if json.Unmarshal(previous, &stored) != nil { // the queue was not declared
 		return nil
 	}
@@ -88,7 +88,7 @@ func removedLimits(c config.Ephemeral, previous json.RawMessage, sent wire.Ephem
 }
 
 // Configure stores a declaration, applies it on all brokers and returns it.
-func (s *Service) Configure(ctx context.Context, by Caller, queue string, options wire.EphemeralOptions) (json.RawMessage, wire.Warnings, error) {
+func (s *Service) Configure(ctx context.Context, by Caller, queue string, options EphemeralOptions) (json.RawMessage, wire.Warnings, error) {
 	c := &call{Caller: by, Verb: verbDeclared, Queue: queue}
 	if err := s.gate.admit(by.Tenant); err != nil {
 		return nil, nil, err
@@ -213,7 +213,7 @@ func (s *Service) refresh(ctx context.Context, key memqueue.Key) error {
 }
 
 func (s *Service) declare(key memqueue.Key, stored json.RawMessage) error {
-	var options wire.EphemeralOptions
+	var options EphemeralOptions
 	unreadable := json.Unmarshal(stored, &options) // the readable options of such a row still apply
 	if err := cmp.Or(s.queues.Declare(key, inForce(s.cfg, options)), unreadable); err != nil {
 		return fmt.Errorf("declare the ephemeral queue %q: %w", key.Queue, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/logging"
@@ -77,12 +78,12 @@ func ephemeralQueue(c *httpapi.Exchange) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return queue, wire.CheckEphemeralQueue(queue)
+	return queue, CheckEphemeralQueue(queue)
 }
 
 // ephemeralPush handles POST /api/v1/ephemeral/push.
 func (a *Routes) ephemeralPush(c *httpapi.Exchange) error {
-	push, err := httpapi.ParseItems(c, 0, wire.ReadEphemeralPush)
+	push, err := httpapi.ParseItems(c, 0, ReadEphemeralPush)
 	if err != nil {
 		return err
 	}
@@ -102,7 +103,7 @@ func (a *Routes) ephemeralAck(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	acks, warnings, err := wire.ReadEphemeralAcks(body)
+	acks, warnings, err := ReadEphemeralAcks(body)
 	if err != nil {
 		return err
 	}
@@ -115,7 +116,7 @@ func (a *Routes) ephemeralAck(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	return c.RespondIn(http.StatusOK, len(body), func(dst []byte) []byte { return wire.AppendEphemeralAcks(dst, acks.Acks, outcomes) })
+	return c.RespondIn(http.StatusOK, len(body), func(dst []byte) []byte { return AppendEphemeralAcks(dst, acks.Acks, outcomes) })
 }
 
 // ephemeralConfigure handles POST /api/v1/ephemeral/configure.
@@ -124,7 +125,7 @@ func (a *Routes) ephemeralConfigure(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	queue, options, warnings, err := wire.ReadEphemeralConfigure(body)
+	queue, options, warnings, err := ReadEphemeralConfigure(body)
 	if err != nil {
 		return err
 	}
@@ -142,7 +143,7 @@ func (a *Routes) ephemeralConfigure(c *httpapi.Exchange) error {
 
 // ephemeralReset handles POST /api/v1/ephemeral/reset.
 func (a *Routes) ephemeralReset(c *httpapi.Exchange) error {
-	queue, err := httpapi.ParseStrict(c, wire.ReadEphemeralReset)
+	queue, err := httpapi.ParseStrict(c, ReadEphemeralReset)
 	if err != nil {
 		return err
 	}
@@ -175,7 +176,7 @@ func (a *Routes) ephemeralDelete(c *httpapi.Exchange) error {
 
 // ephemeralList handles GET /api/v1/ephemeral/queues.
 func (a *Routes) ephemeralList(c *httpapi.Exchange, p *wire.Fields) error {
-	after, limit := p.EphemeralName("after"), p.Limit("limit", wire.MaxEphemeralItems, 1, wire.MaxEphemeralItems)
+	after, limit := readName(p, "after"), p.Limit("limit", memqueue.MaxEphemeralItems, 1, memqueue.MaxEphemeralItems)
 	onlyHere := p.Word("scope", "all", "broker") == "broker"
 	if err := p.Err(); err != nil {
 		return err
@@ -190,7 +191,7 @@ func (a *Routes) ephemeralList(c *httpapi.Exchange, p *wire.Fields) error {
 // ephemeralDepth handles GET /api/v1/ephemeral/queues/:queue/depth.
 func (a *Routes) ephemeralDepth(c *httpapi.Exchange, p *wire.Fields) error {
 	queue, err := ephemeralQueue(c)
-	group := p.EphemeralName("group")
+	group := readName(p, "group")
 	if p.Fail(err); p.Err() != nil {
 		return p.Err()
 	}
@@ -240,7 +241,7 @@ func (a *Routes) ephemeralPop(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	req, warnings, err := wire.ReadEphemeralPop(values, a.PopDefaults.Timeout)
+	req, warnings, err := ReadEphemeralPop(values, a.PopDefaults.Timeout)
 	if err != nil {
 		return err
 	}
@@ -269,13 +270,13 @@ func ephemeralBody(p *Popped, err error) (deliver.Buffer, error) {
 		return deliver.Buffer{}, err
 	}
 	if !p.Forwarded {
-		p.Buffer.Bytes = wire.AppendEphemeralPop(p.Buffer.Bytes, p.Queue, p.Epoch, p.Messages)
+		p.Buffer.Bytes = AppendEphemeralPop(p.Buffer.Bytes, p.Queue, p.Epoch, p.Messages)
 	}
 	return p.Buffer, err
 }
 
 // awaitEphemeralPop runs a pop, and parks its connection if it waits longer than httpapi.ParkAfter.
-func (a *Routes) awaitEphemeralPop(c *httpapi.Exchange, req wire.EphemeralPop) (deliver.Buffer, error) {
+func (a *Routes) awaitEphemeralPop(c *httpapi.Exchange, req memqueue.EphemeralPop) (deliver.Buffer, error) {
 	began, ctx, by := time.Now(), c.Ctx(), ephemeralCaller(c)
 	if req.Wait <= httpapi.ParkAfter || !c.CanPark() {
 		return ephemeralBody(a.Ephemeral.Pop(ctx, by, req))

@@ -23,7 +23,6 @@ import (
 	"github.com/queenmq/queen/services/internal/meters"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
-	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Caller is the authenticated sender of a request.
@@ -55,7 +54,7 @@ func newService(c *core.Core) *Service {
 	s.deletions.watches = map[memqueue.Key]*deletionWatch{}
 	s.serving, s.stop = context.WithCancel(context.Background())
 	s.queues = memqueue.New(memqueue.Config{
-		MaxBytes: cfg.MaxBytes, Defaults: inForce(cfg, wire.EphemeralOptions{}), Idle: time.Duration(cfg.ImplicitIdleS) * time.Second,
+		MaxBytes: cfg.MaxBytes, Defaults: inForce(cfg, EphemeralOptions{}), Idle: time.Duration(cfg.ImplicitIdleS) * time.Second,
 		Owns: func(key memqueue.Key) bool { return s.owner(key).Self },
 		Park: func() error { return s.park(ownerWaitBytes) }, Unpark: func() { s.unpark(ownerWaitBytes) },
 	})
@@ -219,7 +218,7 @@ func (s *Service) ListAllowed(ctx context.Context, by Caller, allowed *entry.Que
 	}
 	list := List{Queues: []memqueue.Summary{}}
 	for from, more := "", true; more; more = from != "" {
-		page, err := s.List(ctx, by, from, wire.MaxEphemeralItems, onlyHere)
+		page, err := s.List(ctx, by, from, memqueue.MaxEphemeralItems, onlyHere)
 		if err != nil {
 			return List{}, err
 		}

@@ -79,7 +79,7 @@ func (a *Routes) kvBatch(c *httpapi.Exchange) error {
 		return err
 	}
 	if outcome.Lost != nil {
-		return c.Respond(http.StatusOK, wire.AppendKVLost(nil, *outcome.Lost))
+		return c.Respond(http.StatusOK, AppendKVLost(nil, *outcome.Lost))
 	}
 	return c.RespondIn(http.StatusOK, len(outcome.Results)+len(`{"results":}`), func(dst []byte) []byte {
 		return wire.AppendResults(dst, outcome.Results)
@@ -109,11 +109,11 @@ func (a *Routes) kvGet(c *httpapi.Exchange) error {
 }
 
 // kvPut handles PUT /api/v1/kv/:ns/*key.
-func (a *Routes) kvPut(c *httpapi.Exchange) error { return a.kvWrite(c, "put", wire.ReadKVPut) }
+func (a *Routes) kvPut(c *httpapi.Exchange) error { return a.kvWrite(c, "put", ReadKVPut) }
 
 // kvDelete handles DELETE /api/v1/kv/:ns/*key.
 func (a *Routes) kvDelete(c *httpapi.Exchange) error {
-	return a.kvWrite(c, "delete", wire.ReadKVDelete)
+	return a.kvWrite(c, "delete", ReadKVDelete)
 }
 
 // kvWrite writes the key of the path and responds with the result.
@@ -142,7 +142,7 @@ func (a *Routes) kvWrite(c *httpapi.Exchange, op string, read func(body []byte) 
 	case err != nil:
 		return err
 	case outcome.Lost != nil:
-		return c.Respond(http.StatusOK, wire.AppendKVLost(nil, *outcome.Lost))
+		return c.Respond(http.StatusOK, AppendKVLost(nil, *outcome.Lost))
 	}
 	element := only(outcome.Results)
 	if cond.given() {
@@ -160,7 +160,7 @@ func (a *Routes) kvOne(c *httpapi.Exchange, op string, members []byte) (Outcome,
 	if err != nil {
 		return Outcome{}, err
 	}
-	return a.Keys.Apply(c.Ctx(), c.Call.Tenant, wire.AppendKVOperation(nil, op, namespace, key, members))
+	return a.Keys.Apply(c.Ctx(), c.Call.Tenant, AppendKVOperation(nil, op, namespace, key, members))
 }
 
 // kvNames returns the namespace and the key in the path, each decoded once. A key may contain
@@ -232,7 +232,7 @@ func kvBody(c *httpapi.Exchange) ([]byte, error) {
 
 // badKVBody rejects a body that cannot be parsed.
 func badKVBody(err error) error {
-	var inPath *wire.FieldInPathError
+	var inPath *FieldInPathError
 	if errors.As(err, &inPath) {
 		return badKV(reasonFieldInPath, err.Error())
 	}
@@ -266,7 +266,7 @@ func (a *Routes) kvList(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	page, warnings, err := wire.ReadKVPage(body)
+	page, warnings, err := ReadKVPage(body)
 	if err != nil {
 		return badKVBody(err)
 	}

@@ -66,7 +66,7 @@ func New(cfg config.KV, connections int, deps Deps) *Service {
 // write that failed and rolled the call back.
 type Outcome struct {
 	Results json.RawMessage // a JSON array
-	Lost    *wire.KVLost
+	Lost    *KVLost
 }
 
 // noResults is the response to an empty array of operations.
@@ -134,7 +134,7 @@ func (s *Service) settle(d Demand, results json.RawMessage, err error) (Outcome,
 	var lost *store.KVPrecondition
 	switch {
 	case errors.As(err, &lost):
-		return Outcome{Lost: &wire.KVLost{Known: lost.Known, Index: lost.Index, Reason: lost.Reason, Version: lost.Version, Value: lost.Value}}, nil
+		return Outcome{Lost: &KVLost{Known: lost.Known, Index: lost.Index, Reason: lost.Reason, Version: lost.Version, Value: lost.Value}}, nil
 	case err != nil:
 		return Outcome{}, rejection(err)
 	case len(results) == 0 || string(results) == "null":

@@ -184,7 +184,7 @@ func (a *Routes) tasks(c *httpapi.Exchange) error {
 
 // partitionsChanged handles POST /api/v1/partitions/changed.
 func (a *Routes) partitionsChanged(c *httpapi.Exchange) error {
-	requested, err := httpapi.Parse(c, wire.ReadChanged)
+	requested, err := httpapi.Parse(c, ReadChanged)
 	if err != nil {
 		return err
 	}

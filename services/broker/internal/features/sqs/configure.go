@@ -10,9 +10,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
-	"github.com/queenmq/queen/services/internal/wire"
 )
 
 const (
@@ -202,7 +202,7 @@ func (s *Service) DeleteQueue(ctx context.Context, call *entry.Call, queue strin
 func (s *Service) PurgeQueue(ctx context.Context, call *entry.Call, queue string) error {
 	_, err := s.open(ctx, call, entry.Purge, queue)
 	if err == nil {
-		_, err = s.Admin.Purge(ctx, call, queue, wire.Purge{})
+		_, err = s.Admin.Purge(ctx, call, queue, admin.Purge{})
 	}
 	if errors.Is(err, entry.ErrNoQueue) {
 		return errNoQueue

@@ -28,7 +28,7 @@ func (a *Routes) putSchedule(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	in, err := httpapi.Parse(c, wire.ReadSchedule)
+	in, err := httpapi.Parse(c, ReadSchedule)
 	if err != nil {
 		return err
 	}

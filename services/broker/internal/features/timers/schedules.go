@@ -30,7 +30,7 @@ type Schedules struct{ *core.Core }
 
 // Put creates or replaces a schedule, and returns it as Get does. producerSub is the authenticated
 // caller, or "". Bad input is a *wire.Error, and an exceeded limit a *wire.Refusal.
-func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queue, key string, in wire.Schedule) (json.RawMessage, error) {
+func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queue, key string, in ScheduleRequest) (json.RawMessage, error) {
 	w, err := s.validate(in)
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ type validated struct {
 	zone       *time.Location
 }
 
-func (s *Schedules) validate(in wire.Schedule) (v validated, err error) {
+func (s *Schedules) validate(in ScheduleRequest) (v validated, err error) {
 	if limit := min(s.Config.Timers.MaxPayloadBytes, produce.MaxStagedBytes); len(in.Payload) > limit {
 		return v, &wire.Refusal{Code: wire.CodePayloadTooLarge, Detail: fmt.Sprintf("the payload has %d bytes; %d are allowed", len(in.Payload), limit)}
 	}

@@ -6,14 +6,12 @@ import (
 	"context"
 	"strings"
 	"time"
-
-	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Pop delivers messages. If none is ready, it waits for up to req.Wait or until ctx ends, and then
 // returns none. A pop looks for messages and registers as a waiter under one lock, so it misses no
 // push. It creates a missing queue, but not one that is deleted while it waits.
-func (s *Store) Pop(ctx context.Context, key Key, req wire.EphemeralPop, allowed Allowance) ([]wire.EphemeralMessage, error) {
+func (s *Store) Pop(ctx context.Context, key Key, req EphemeralPop, allowed Allowance) ([]EphemeralMessage, error) {
 	p := popState{store: s, key: key, req: req, allowed: allowed}
 	s.lock()
 	defer s.mu.Unlock()
@@ -36,7 +34,7 @@ func (s *Store) Pop(ctx context.Context, key Key, req wire.EphemeralPop, allowed
 }
 
 // TryPop is Pop for as long as it need not wait. done is false if it would have to.
-func (s *Store) TryPop(key Key, req wire.EphemeralPop, allowed Allowance) (_ []wire.EphemeralMessage, done bool, _ error) {
+func (s *Store) TryPop(key Key, req EphemeralPop, allowed Allowance) (_ []EphemeralMessage, done bool, _ error) {
 	p := popState{store: s, key: key, req: req, allowed: allowed}
 	s.lock()
 	defer s.mu.Unlock()
@@ -49,7 +47,7 @@ func (s *Store) TryPop(key Key, req wire.EphemeralPop, allowed Allowance) (_ []w
 type popState struct {
 	store    *Store
 	key      Key
-	req      wire.EphemeralPop
+	req      EphemeralPop
 	allowed  Allowance
 	deadline int64
 	firstAt  int64 // when it first saw a message of the current window
@@ -60,7 +58,7 @@ type popState struct {
 }
 
 // look returns the result of the pop, or the time until which it has to wait.
-func (p *popState) look() (_ []wire.EphemeralMessage, until int64, err error) {
+func (p *popState) look() (_ []EphemeralMessage, until int64, err error) {
 	s := p.store
 	if !s.cfg.Owns(p.key) {
 		return nil, 0, ErrMoved
@@ -114,7 +112,7 @@ func (p *popState) readyAt() int64 {
 }
 
 // join returns the queue and the cursor of a pop, and creates what is missing.
-func (s *Store) join(key Key, req wire.EphemeralPop, allowed Allowance) (*queue, *cursor, error) {
+func (s *Store) join(key Key, req EphemeralPop, allowed Allowance) (*queue, *cursor, error) {
 	q := s.find(key)
 	var g *group
 	if q != nil {
@@ -229,11 +227,11 @@ func (q *queue) ready(c *cursor, enough int) (n int) {
 
 // take delivers a batch: first the messages to repeat, then new ones. The batch is shorter if the
 // memory for leases runs out.
-func (q *queue) take(c *cursor, req wire.EphemeralPop, allowed Allowance) (batch []wire.EphemeralMessage, err error) {
+func (q *queue) take(c *cursor, req EphemeralPop, allowed Allowance) (batch []EphemeralMessage, err error) {
 	g := c.group
 	// add returns false if the batch is complete without m.
 	add := func(m *message, d *delivery) bool {
-		out := wire.EphemeralMessage{Partition: m.partition.name, Sequence: uint64(m.seq), Payload: m.payload}
+		out := EphemeralMessage{Partition: m.partition.name, Sequence: uint64(m.seq), Payload: m.payload}
 		if len(batch) == req.Batch {
 			return false
 		}
@@ -297,8 +295,8 @@ func (q *queue) deliver(g *group, m *message, d *delivery, autoAck bool, allowed
 func seconds(n int) int64 { return int64(n) * int64(time.Second) }
 
 // Ack ends leases of a group, and returns an outcome for each ack. It creates nothing.
-func (s *Store) Ack(key Key, groupName string, acks []wire.EphemeralAck) ([]wire.EphemeralOutcome, error) {
-	outcomes := make([]wire.EphemeralOutcome, len(acks))
+func (s *Store) Ack(key Key, groupName string, acks []EphemeralAck) ([]EphemeralOutcome, error) {
+	outcomes := make([]EphemeralOutcome, len(acks))
 	s.lock()
 	defer s.mu.Unlock()
 	if !s.cfg.Owns(key) {
@@ -311,11 +309,11 @@ func (s *Store) Ack(key Key, groupName string, acks []wire.EphemeralAck) ([]wire
 		defer q.schedule()
 	}
 	for i, ack := range acks {
-		epoch, partition, number, ok := wire.ParseEphemeralID(ack.ID)
+		epoch, partition, number, ok := ParseEphemeralID(ack.ID)
 		switch seq := int64(number); {
 		case !ok:
 		case epoch != s.epoch, seq <= s.disownedAt && (q == nil || seq < q.id): // the queue may have moved away and back
-			outcomes[i] = wire.OutcomeStale
+			outcomes[i] = OutcomeStale
 		case g != nil:
 			outcomes[i] = q.ack(g.deliveryOf(seq), partition, ack.Failed)
 		}
@@ -323,17 +321,17 @@ func (s *Store) Ack(key Key, groupName string, acks []wire.EphemeralAck) ([]wire
 	return outcomes, nil
 }
 
-func (q *queue) ack(d *delivery, partition string, failed bool) wire.EphemeralOutcome {
+func (q *queue) ack(d *delivery, partition string, failed bool) EphemeralOutcome {
 	switch {
 	case d == nil, d.lease == position{}, d.message.partition.name != partition:
-		return wire.OutcomeUnknown
+		return OutcomeUnknown
 	case !failed:
 		q.endDelivery(d)
 		q.settle(d.message)
 		q.store.counts.Acked++
-		return wire.OutcomeAcked
+		return OutcomeAcked
 	case q.fail(d):
-		return wire.OutcomeDropped
+		return OutcomeDropped
 	}
-	return wire.OutcomeRedelivered
+	return OutcomeRedelivered
 }

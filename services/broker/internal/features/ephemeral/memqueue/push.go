@@ -81,7 +81,7 @@ func (q *queue) growth(payloads [][]byte) (grows, cost int64, err error) {
 	if len(payloads) == 0 || !o.exceeded(after) {
 		return after.bytes - q.live.bytes, cost, nil
 	}
-	if o.Policy != wire.PolicyDropOldest {
+	if o.Policy != PolicyDropOldest {
 		return 0, 0, wire.EphemeralErrorf(wire.CodeEphemeralFull, "the queue is full: it would hold %d messages and %d bytes, and allows maxLength %d and maxBytes %d",
 			after.length, after.bytes, o.MaxLength, o.MaxBytes)
 	}
@@ -131,7 +131,7 @@ func (q *queue) trim() {
 		switch {
 		case !q.retained.Empty():
 			q.evictRetained()
-		case q.options.Policy == wire.PolicyDropOldest:
+		case q.options.Policy == PolicyDropOldest:
 			q.discard(q.oldest())
 			q.drops.Bounds++
 			q.store.counts.Drops.Bounds++

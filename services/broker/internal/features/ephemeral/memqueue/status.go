@@ -123,7 +123,7 @@ func (s *Store) Depth(key Key, groupName string) (*Depth, error) {
 	}
 	d := &Depth{
 		Queue: key.Queue, Tier: q.tier(), Bytes: q.live.bytes, Partitions: []PartitionDepth{}, Groups: []GroupDepth{},
-		Truncated: max(q.partitions.Size(), q.groups.Size()) > wire.MaxEphemeralItems,
+		Truncated: max(q.partitions.Size(), q.groups.Size()) > MaxEphemeralItems,
 	}
 	if groupName != "" {
 		d.Group = &groupName
@@ -132,12 +132,12 @@ func (s *Store) Depth(key Key, groupName string) (*Depth, error) {
 		pending := q.pending(r, groupName)
 		d.Pending += pending
 		d.PartitionsPending += min(pending, 1)
-		if len(d.Partitions) < wire.MaxEphemeralItems {
+		if len(d.Partitions) < MaxEphemeralItems {
 			d.Partitions = append(d.Partitions, PartitionDepth{name, pending, r.live.bytes})
 		}
 	}
 	for name, g := range q.groups.from("") {
-		if len(d.Groups) == wire.MaxEphemeralItems {
+		if len(d.Groups) == MaxEphemeralItems {
 			break
 		}
 		d.Groups = append(d.Groups, GroupDepth{name, q.stored.length - g.taken, g.skipped})

@@ -1,4 +1,4 @@
-package wire_test
+package kv_test
 
 import (
 	"encoding/json"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -18,13 +19,13 @@ func TestSingleKeyBodyIsPassedOn(t *testing.T) {
 		`{"expect":7,"ttlSeconds":1.5,"required":false,"value":null}`: `,"value":null,"ttlSeconds":1.5,"expect":7,"required":false`,
 		`{"Value":"7","ttl_seconds":"60","REQUIRED":"True"}`:          `,"value":"7","ttlSeconds":60,"required":true`,
 	} {
-		put, _, err := wire.ReadKVPut([]byte(body))
+		put, _, err := kv.ReadKVPut([]byte(body))
 		require.NoError(t, err, body)
 		require.Equal(t, want, string(put))
-		ops := wire.AppendKVOperation(nil, "put", "n", `a"/é`, put)
+		ops := kv.AppendKVOperation(nil, "put", "n", `a"/é`, put)
 		require.JSONEq(t, `[{"op":"put","ns":"n","key":"a\"/é"`+want+`}]`, string(ops))
 	}
-	remove, _, err := wire.ReadKVDelete([]byte(`{"required":false,"Expect":"7"}`))
+	remove, _, err := kv.ReadKVDelete([]byte(`{"required":false,"Expect":"7"}`))
 	require.NoError(t, err)
 	require.Equal(t, `,"expect":7,"required":false`, string(remove))
 }
@@ -37,25 +38,25 @@ func TestInvalidSingleKeyBodyIsRejected(t *testing.T) {
 		`{"op":"put"}`:            "field `op` is in the path", `{"ns":1}`: "field `ns`", `{"namespace":null}`: "field `namespace`", `{"\u006bey":1}`: "field `key`",
 		`{"value":` + strings.Repeat("[", 513) + strings.Repeat("]", 513) + `}`: "nested deeper than 512 levels",
 	} {
-		_, _, err := wire.ReadKVPut([]byte(body))
+		_, _, err := kv.ReadKVPut([]byte(body))
 		require.ErrorContains(t, err, text, body)
 		if !strings.Contains(body, `"value"`) {
-			_, _, err = wire.ReadKVDelete([]byte(body))
+			_, _, err = kv.ReadKVDelete([]byte(body))
 			require.ErrorContains(t, err, text, body)
 		}
 	}
 	for _, nothing := range []string{``, `null`, ` null `} {
-		members, _, err := wire.ReadKVDelete([]byte(nothing))
+		members, _, err := kv.ReadKVDelete([]byte(nothing))
 		require.NoError(t, err)
 		require.Empty(t, members)
-		_, _, err = wire.ReadKVPut([]byte(nothing))
+		_, _, err = kv.ReadKVPut([]byte(nothing))
 		require.Error(t, err)
 	}
 }
 
 func TestListingOfKeys(t *testing.T) {
 	t.Parallel()
-	for body, want := range map[string]wire.KVPage{
+	for body, want := range map[string]kv.KVPage{
 		`{}`: {},
 		`{"namespace":"n","prefix":"p","after":"\u0061","limit":7,"keysOnly":true,"includeExpired":true}`: {
 			Namespace: "n", Prefix: "p", After: "a", Limit: 7, KeysOnly: true, IncludeExpired: true,
@@ -64,7 +65,7 @@ func TestListingOfKeys(t *testing.T) {
 		`{"limit":0}`: {Limit: 1}, `{"limit":-1e99}`: {Limit: 1}, `{"limit":1000}`: {Limit: 1000}, `{"limit":1001}`: {Limit: 1000},
 		`{"limit":1e999}`: {Limit: 1000}, `{"limit":2.0}`: {Limit: 2}, `{"Limit":"7","keys_only":"true"}`: {Limit: 7, KeysOnly: true},
 	} {
-		got, _, err := wire.ReadKVPage([]byte(body))
+		got, _, err := kv.ReadKVPage([]byte(body))
 		require.NoError(t, err, body)
 		require.Equal(t, want, got, body)
 	}
@@ -74,7 +75,7 @@ func TestListingOfKeys(t *testing.T) {
 		`{"after":"\ud800"}`: "after: holds an unpaired surrogate", `{"after":[]}`: "after: a string is allowed",
 		`{"limit":1,"limit":1}`: "given twice", `[]`: "an object is allowed", `{} 1`: "bytes follow", ``: "empty",
 	} {
-		_, _, err := wire.ReadKVPage([]byte(body))
+		_, _, err := kv.ReadKVPage([]byte(body))
 		require.ErrorContains(t, err, text, body)
 	}
 }
@@ -82,32 +83,9 @@ func TestListingOfKeys(t *testing.T) {
 func TestKeyResponsesAreRendered(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, `{"results":[1, 2]}`, string(wire.AppendResults(nil, []byte(`[1, 2]`))))
-	require.Equal(t, `{"ok":false,"reason":"kv_precondition"}`, string(wire.AppendKVLost(nil, wire.KVLost{})))
+	require.Equal(t, `{"ok":false,"reason":"kv_precondition"}`, string(kv.AppendKVLost(nil, kv.KVLost{})))
 	require.Equal(t, `{"ok":false,"reason":"kv_precondition","failedIndex":3,"kvReason":"absent","version":0,"value":null}`,
-		string(wire.AppendKVLost(nil, wire.KVLost{Known: true, Index: 3, Reason: "absent"})))
+		string(kv.AppendKVLost(nil, kv.KVLost{Known: true, Index: 3, Reason: "absent"})))
 	require.Equal(t, `{"ok":false,"reason":"kv_precondition","failedIndex":0,"kvReason":"version","version":9,"value":{"a": 1}}`,
-		string(wire.AppendKVLost(nil, wire.KVLost{Known: true, Reason: "version", Version: 9, Value: json.RawMessage(`{"a": 1}`)})))
-}
-
-func TestChangesOfSwitches(t *testing.T) {
-	t.Parallel()
-	on, off := true, false
-	for body, want := range map[string]wire.SwitchChange{
-		`{"timers_fire":"False"}`:  {TimersFire: &off},
-		`{"kv":true}`:              {KV: &on},
-		`{"timersSchedule":false}`: {TimersSchedule: &off},
-		`{"timersFire":false} `:    {TimersFire: &off},
-		`{"kv":false,"timersSchedule":true,"timersFire":true}`: {KV: &off, TimersSchedule: &on, TimersFire: &on},
-	} {
-		got, _, err := wire.ReadSwitchChange([]byte(body))
-		require.NoError(t, err, body)
-		require.Equal(t, want, got, body)
-	}
-	for body, text := range map[string]string{
-		`{}`: "none of kv, timersSchedule and timersFire is given", `{"kv":1}`: "kv: a boolean is allowed here, got a number",
-		`{"kv":null}`: "got null", `{"kv":true,"kv":true}`: "given twice", `{"kv":true}}`: "bytes follow", `[]`: "an object is allowed", ``: "empty",
-	} {
-		_, _, err := wire.ReadSwitchChange([]byte(body))
-		require.ErrorContains(t, err, text, body)
-	}
+		string(kv.AppendKVLost(nil, kv.KVLost{Known: true, Reason: "version", Version: 9, Value: json.RawMessage(`{"a": 1}`)})))
 }

@@ -1,4 +1,4 @@
-package wire_test
+package admin_test
 
 import (
 	"testing"
@@ -6,12 +6,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/wire"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 )
 
 func TestSeekBodies(t *testing.T) {
 	t.Parallel()
-	for body, want := range map[string]wire.Seek{
+	for body, want := range map[string]admin.Seek{
 		``:                                     {Empty: true},
 		" \n":                                  {Empty: true},
 		`{}`:                                   {Empty: true},
@@ -21,13 +21,13 @@ func TestSeekBodies(t *testing.T) {
 		`{"timestamp":"2026-01-01T00:00:00Z"}`: {Timestamp: "2026-01-01T00:00:00Z"},
 		`{"timestamp":null,"to_end":"true"}`:   {ToEnd: true},
 	} {
-		got, _, err := wire.ReadSeek([]byte(body))
+		got, _, err := admin.ReadSeek([]byte(body))
 		require.NoError(t, err, body)
 		require.Equal(t, want, got, body)
 		err = got.Check()
 		require.Equal(t, want.ToEnd || want.Timestamp != "", err == nil, body)
 	}
-	require.EqualError(t, wire.Seek{}.Check(), wire.SeekTargets)
+	require.EqualError(t, admin.Seek{}.Check(), admin.SeekTargets)
 	for body, text := range map[string]string{
 		`null`:                        "an object is allowed here, got null",
 		`{"toEnd":1}`:                 "toEnd: a boolean is allowed here, got a number",
@@ -36,16 +36,16 @@ func TestSeekBodies(t *testing.T) {
 		`{"other":{"toEnd":true}}`:    `unknown member "other"; the known ones are toEnd, timestamp, toStart, offset`,
 		`{} {}`:                       "2 bytes follow the JSON object",
 	} {
-		_, _, err := wire.ReadSeek([]byte(body))
+		_, _, err := admin.ReadSeek([]byte(body))
 		require.EqualError(t, err, text, body)
 	}
 }
 
 func TestSubscriptionBodies(t *testing.T) {
 	t.Parallel()
-	_, _, err := wire.ReadSubscription([]byte(`{"queue":"q","subscriptionTimestamp":"2026-01-01"}`))
+	_, _, err := admin.ReadSubscription([]byte(`{"queue":"q","subscriptionTimestamp":"2026-01-01"}`))
 	require.ErrorContains(t, err, "all queues of the group")
-	at, _, err := wire.ReadSubscription([]byte(`{"subscriptionTimestamp":"2026-01-01"}`))
+	at, _, err := admin.ReadSubscription([]byte(`{"subscriptionTimestamp":"2026-01-01"}`))
 	require.NoError(t, err)
 	require.Equal(t, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), at)
 	for body, text := range map[string]string{
@@ -55,7 +55,7 @@ func TestSubscriptionBodies(t *testing.T) {
 		`{"subscriptionTimestamp":"a"}]`: "1 bytes follow the JSON object",
 		``:                               "the body is empty; a JSON object is needed",
 	} {
-		_, _, err := wire.ReadSubscription([]byte(body))
+		_, _, err := admin.ReadSubscription([]byte(body))
 		require.EqualError(t, err, text, body)
 	}
 }

@@ -1,4 +1,4 @@
-package wire_test
+package reports_test
 
 import (
 	"strconv"
@@ -8,14 +8,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/wire"
+	"github.com/queenmq/queen/services/broker/internal/features/reports"
 )
 
 func TestParseChanged(t *testing.T) {
 	t.Parallel()
 	at := time.Date(2026, 5, 6, 7, 8, 9, 123456000, time.UTC)
 	after, none := "n.70", "\uFFFD"
-	for body, want := range map[string][]wire.ChangedEntry{
+	for body, want := range map[string][]reports.ChangedEntry{
 		`{"entries":[]}`: {},
 		`{}`:             {},
 		`{"entries":[{"queue":"a"},{"queue":"b","since":null,"after":null,"limit":null}]}`: {
@@ -29,7 +29,7 @@ func TestParseChanged(t *testing.T) {
 		},
 		`{"entries":[{"queue":"a","after":"\u0000"}]}`: {{Queue: "a", After: &none, Limit: 1000}},
 	} {
-		got, _, err := wire.ReadChanged([]byte(body))
+		got, _, err := reports.ReadChanged([]byte(body))
 		require.NoError(t, err, body)
 		for i := range got {
 			if got[i].Since != nil {
@@ -46,10 +46,10 @@ func TestParseChangedErrors(t *testing.T) {
 	many := func(n int) string {
 		return `{"entries":[` + strings.TrimSuffix(strings.Repeat(`{"queue":"q"},`, n), ",") + `]}`
 	}
-	_, _, err := wire.ReadChanged([]byte(many(wire.ChangedEntriesMax)))
+	_, _, err := reports.ReadChanged([]byte(many(reports.ChangedEntriesMax)))
 	require.NoError(t, err)
 	for body, text := range map[string]string{
-		many(wire.ChangedEntriesMax + 1):                                          "entries: at most 64 are allowed",
+		many(reports.ChangedEntriesMax + 1):                                       "entries: at most 64 are allowed",
 		`{"entries":[{"queue":"a"},{"limit":1}]}`:                                 "entries[1].queue: a name is needed",
 		`{"entries":[{"queue":""}]}`:                                              "entries[0].queue: a name is needed",
 		`{"entries":[{"queue":"a","since":"yesterday"}]}`:                         `entries[0].since: an RFC 3339 instant, a date,`,
@@ -66,7 +66,7 @@ func TestParseChangedErrors(t *testing.T) {
 		``:                 "the body is empty",
 		`{"entries":[]} x`: "1 bytes follow the JSON object",
 	} {
-		_, _, err := wire.ReadChanged([]byte(body))
+		_, _, err := reports.ReadChanged([]byte(body))
 		require.ErrorContains(t, err, text, body)
 	}
 }

@@ -1,4 +1,4 @@
-package wire_test
+package browse_test
 
 import (
 	"strings"
@@ -6,13 +6,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/browse"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
 func TestParseTrace(t *testing.T) {
 	t.Parallel()
-	names := strings.Repeat(`"n",`, wire.MaxTraceNames-1) + `"n"`
-	for body, want := range map[string]wire.Trace{
+	names := strings.Repeat(`"n",`, browse.MaxTraceNames-1) + `"n"`
+	for body, want := range map[string]browse.Trace{
 		`{"transactionId":"t","partitionId":"p","data":null}`: {
 			TransactionID: "t", PartitionID: "p", ConsumerGroup: wire.QueueModeGroup, EventType: "info", Data: []byte(`null`),
 		},
@@ -27,10 +28,10 @@ func TestParseTrace(t *testing.T) {
 		},
 		`{"transactionId":"t","partitionId":"p","data":1,"traceNames":[` + names + `]}`: {
 			TransactionID: "t", PartitionID: "p", ConsumerGroup: wire.QueueModeGroup, EventType: "info", Data: []byte(`1`),
-			Names: strings.Split(strings.Repeat("n,", wire.MaxTraceNames-1)+"n", ","),
+			Names: strings.Split(strings.Repeat("n,", browse.MaxTraceNames-1)+"n", ","),
 		},
 	} {
-		got, _, err := wire.ReadTrace([]byte(body))
+		got, _, err := browse.ReadTrace([]byte(body))
 		require.NoError(t, err, body)
 		require.Equal(t, want, got, body)
 	}
@@ -43,10 +44,10 @@ func TestParseTrace(t *testing.T) {
 		`{"transactionId":[]}`:                                                                   "transactionId: a string is allowed here, got an array",
 		`{"transactionId":"t","partitionId":"p","data":1} x`:                                     "1 bytes follow the JSON object",
 		`{"transactionId":"t","partitionId":"p","data":1,"traceNames":["n",` + names + `]}`:      "traceNames: more than 100 names",
-		`{"data":1,"traceNames":"` + strings.Repeat("n", wire.MaxTraceNameBytes+1) + `"}`:        "traceNames: a name is longer than 1024 bytes",
+		`{"data":1,"traceNames":"` + strings.Repeat("n", browse.MaxTraceNameBytes+1) + `"}`:      "traceNames: a name is longer than 1024 bytes",
 		`{"transactionId":"` + strings.Repeat("t", wire.MaxTransactionIDBytes+1) + `","data":1}`: "transactionId: longer than 1024 bytes",
 	} {
-		_, _, err := wire.ReadTrace([]byte(body))
+		_, _, err := browse.ReadTrace([]byte(body))
 		require.EqualError(t, err, want, "%.100s", body)
 	}
 }

@@ -1,4 +1,0 @@
-package wire
-
-// AppendString is appendString.
-var AppendString = appendString
