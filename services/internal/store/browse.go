@@ -10,26 +10,24 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// BrowseRefused is the error of a read request that the database rejected as invalid or too
+// FilterError is the error of a read request that the database rejected as invalid or too
 // expensive.
-//
-//nolint:errname // the name is released
-type BrowseRefused struct {
+type FilterError struct {
 	Text  string // describes the problem or suggests a narrower request
 	cause error
 }
 
 // Error implements error.
-func (e *BrowseRefused) Error() string { return e.Text }
+func (e *FilterError) Error() string { return e.Text }
 
 // Unwrap returns the database error.
-func (e *BrowseRefused) Unwrap() error { return e.cause }
+func (e *FilterError) Unwrap() error { return e.cause }
 
-// browseError converts a rejection to *BrowseRefused and returns other errors unchanged.
+// browseError converts a rejection to *FilterError and returns other errors unchanged.
 func browseError(err error) error {
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) && pg.Code == "QB001" {
-		return &BrowseRefused{Text: pg.Message, cause: err}
+		return &FilterError{Text: pg.Message, cause: err}
 	}
 	return err
 }

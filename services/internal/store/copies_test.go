@@ -27,7 +27,7 @@ func TestOperationsAreCopiedOnce(t *testing.T) {
 		},
 		"keys": func() error {
 			_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), rejected)
-			var tooLarge *store.KVRefused
+			var tooLarge *store.KVRequestError
 			require.ErrorAs(t, err, &tooLarge)
 			return nil
 		},

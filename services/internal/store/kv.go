@@ -14,14 +14,12 @@ import (
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
-// KVBadRequest is the KVRefused reason for invalid operations that have no more specific reason.
+// KVBadRequest is the KVRequestError reason for invalid operations that have no more specific reason.
 const KVBadRequest = "kv_bad_request"
 
-// KVRefused is the error of key/value operations that were rejected as invalid. Nothing was
+// KVRequestError is the error of key/value operations that were rejected as invalid. Nothing was
 // written.
-//
-//nolint:errname // the name is released
-type KVRefused struct {
+type KVRequestError struct {
 	Reason   string // the API's error code, such as kv_bad_ttl
 	Detail   string // names the operation and describes valid input
 	TooLarge bool   // a key or a value is over its limit
@@ -29,16 +27,14 @@ type KVRefused struct {
 }
 
 // Error implements error.
-func (e *KVRefused) Error() string { return e.Reason + ": " + e.Detail }
+func (e *KVRequestError) Error() string { return e.Reason + ": " + e.Detail }
 
 // Unwrap returns the database error.
-func (e *KVRefused) Unwrap() error { return e.cause }
+func (e *KVRequestError) Unwrap() error { return e.cause }
 
-// KVPrecondition is the error of a call in which a required write was not applied. Nothing was
+// KVPreconditionError is the error of a call in which a required write was not applied. Nothing was
 // written. It is an expected outcome rather than a failure.
-//
-//nolint:errname // the name is released
-type KVPrecondition struct {
+type KVPreconditionError struct {
 	// Known reports whether the other fields are set. They are not if the database truncated a long
 	// error detail.
 	Known   bool
@@ -50,14 +46,14 @@ type KVPrecondition struct {
 }
 
 // Error implements error.
-func (e *KVPrecondition) Error() string { return "a required precondition was lost" }
+func (e *KVPreconditionError) Error() string { return "a required precondition was lost" }
 
 // Unwrap returns the database error.
-func (e *KVPrecondition) Unwrap() error { return e.cause }
+func (e *KVPreconditionError) Unwrap() error { return e.cause }
 
 // KVApply applies one tenant's operations atomically (kv_apply_v1). ops is a JSON array, and the
-// result is an array with one element per operation. Invalid operations return *KVRefused, and a
-// required write that was not applied returns *KVPrecondition.
+// result is an array with one element per operation. Invalid operations return *KVRequestError, and a
+// required write that was not applied returns *KVPreconditionError.
 func (s *Store) KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
 	return s.kvOperations(ctx, `SELECT queen.kv_apply_v1($1, $2)`, tenant, ops)
 }
@@ -107,7 +103,7 @@ type KVPage struct {
 }
 
 // KVList returns one page of a namespace for the console (kv_list_v1). A malformed namespace
-// returns *KVRefused.
+// returns *KVRequestError.
 func (s *Store) KVList(ctx context.Context, tenant uuid.UUID, p KVPage) (json.RawMessage, error) {
 	var limit *int
 	if p.Limit != 0 {
@@ -124,7 +120,7 @@ func (s *Store) KVNamespaces(ctx context.Context, scope sqlcall.Scope) (json.Raw
 	return out, kvError(err)
 }
 
-// kvError converts the errors that the key/value procedures raise to *KVRefused or *KVPrecondition,
+// kvError converts the errors that the key/value procedures raise to *KVRequestError or *KVPreconditionError,
 // and returns other errors unchanged.
 func kvError(err error) error {
 	var pg *pgconn.PgError
@@ -135,14 +131,14 @@ func kvError(err error) error {
 	case pg.Code == "23514" && pg.ConstraintName == "": // raised by the procedure, not by a constraint
 		return kvPrecondition(pg, err)
 	case (pg.Code == "22023" || pg.Code == "22001") && pg.TableName == "kv":
-		return &KVRefused{Reason: pg.Message, Detail: pg.Detail, TooLarge: pg.Code == "22001", cause: err}
+		return &KVRequestError{Reason: pg.Message, Detail: pg.Detail, TooLarge: pg.Code == "22001", cause: err}
 	case rejectedByJSONB(err):
-		return &KVRefused{Reason: KVBadRequest, Detail: fmt.Sprintf("the operations cannot be stored as JSON: %s", pg.Message), cause: err}
+		return &KVRequestError{Reason: KVBadRequest, Detail: fmt.Sprintf("the operations cannot be stored as JSON: %s", pg.Message), cause: err}
 	}
 	return err
 }
 
-func kvPrecondition(pg *pgconn.PgError, cause error) *KVPrecondition {
+func kvPrecondition(pg *pgconn.PgError, cause error) *KVPreconditionError {
 	if pg.Hint != "" { // from log_transaction_keys_v1
 		cause = &TxRefused{Reason: TxReasonAckRejected, Code: wire.CodeAlreadyCommitted, Text: pg.Hint + "; " + rolledBack, cause: cause}
 	}
@@ -153,9 +149,9 @@ func kvPrecondition(pg *pgconn.PgError, cause error) *KVPrecondition {
 		Value   json.RawMessage `json:"value"`
 	}
 	if json.Unmarshal([]byte(pg.Detail), &result) != nil {
-		return &KVPrecondition{cause: cause}
+		return &KVPreconditionError{cause: cause}
 	}
-	return &KVPrecondition{
+	return &KVPreconditionError{
 		Known: true, Index: result.Index, Reason: result.Reason, Version: result.Version, Value: result.Value, cause: cause,
 	}
 }

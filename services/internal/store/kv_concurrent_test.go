@@ -229,7 +229,7 @@ func TestKVFusedWritesAreCheckedLikeSingleOnes(t *testing.T) {
 	require.Equal(t, []any{"condition", true, true}, []any{results[0]["reason"], results[1]["applied"], results[2]["applied"]})
 
 	_, err = b.store.KVTogether(t.Context(), store.DefaultTenant(), list([]string{put("d", create), put("e", digits("100"))}))
-	var rejected *store.KVRefused
+	var rejected *store.KVRequestError
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, "kv_value_too_large", rejected.Reason)
 }

@@ -188,7 +188,7 @@ func TestKVRequiredWriteInSharedStatement(t *testing.T) {
 		incr("b", `"delta":1,"required":true`), `{"op":"putIfAbsent","ns":"n","key":"b","value":1,"forever":true,"required":true}`,
 	} {
 		_, err := b.apply(incr("a", `"delta":1`), op, incr("c", `"delta":1`))
-		var lost *store.KVPrecondition
+		var lost *store.KVPreconditionError
 		require.ErrorAs(t, err, &lost, op)
 		require.Equal(t, 1, lost.Index)
 		require.Equal(t, before, b.kvDump())
@@ -196,7 +196,7 @@ func TestKVRequiredWriteInSharedStatement(t *testing.T) {
 	_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{incr("a", `"delta":1e65535`), incr("c", `"delta":1e65535`)}))
 	require.NoError(t, err)
 	_, err = b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{incr("a", `"delta":0.5`), incr("c", `"delta":0.5`)}))
-	var rejected *store.KVRefused
+	var rejected *store.KVRequestError
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, "kv_value_too_large", rejected.Reason)
 }

@@ -374,7 +374,7 @@ func TestKVNumbersStayWithinTheSizeOfAValue(t *testing.T) {
 	require.Contains(t, string(out[len(out)-100:]), `"applied": true`)
 	before := b.count(`SELECT version FROM queen.kv`)
 	_, err = b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{incr("k", `"delta":0.5`)}))
-	var rejected *store.KVRefused
+	var rejected *store.KVRequestError
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, "kv_value_too_large", rejected.Reason)
 	require.Equal(t, before, b.count(`SELECT version FROM queen.kv`))
@@ -400,7 +400,7 @@ func TestKVRequired(t *testing.T) {
 	before := b.kvDump()
 	for _, c := range cases {
 		_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{getOp("a"), put("zzz", `"value":1,"forever":true`), put("0", `"value":1,"forever":true`), c.op}))
-		var lost *store.KVPrecondition
+		var lost *store.KVPreconditionError
 		require.ErrorAs(t, err, &lost, c.op)
 		require.Equal(t, "23514", sqlState(t, err), c.op)
 		require.True(t, lost.Known, c.op)
@@ -420,10 +420,10 @@ func TestKVRequired(t *testing.T) {
 func TestKVLongResultsAreCut(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	result := func(length int) *store.KVPrecondition {
+	result := func(length int) *store.KVPreconditionError {
 		b.kv(put("k", fmt.Sprintf(`"value":%q,"forever":true`, strings.Repeat("é", length))))
 		_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{`{"op":"putIfAbsent","ns":"n","key":"k","value":2,"forever":true,"required":true}`}))
-		var lost *store.KVPrecondition
+		var lost *store.KVPreconditionError
 		require.ErrorAs(t, err, &lost)
 		return lost
 	}
@@ -431,12 +431,12 @@ func TestKVLongResultsAreCut(t *testing.T) {
 	detail := fmt.Sprintf(`{"index" : 0, "op" : "putIfAbsent", "ns" : "n", "key" : "k", "reason" : "exists", "version" : %d, "value" : ""}`, short.Version)
 	room := 4096 - len(detail)
 	require.True(t, result(room).Known)
-	require.Equal(t, store.KVPrecondition{}, bare(result(room+1)))
+	require.Equal(t, store.KVPreconditionError{}, bare(result(room+1)))
 }
 
 // bare returns the error without its cause, for comparison.
-func bare(v *store.KVPrecondition) store.KVPrecondition {
-	return store.KVPrecondition{Known: v.Known, Index: v.Index, Reason: v.Reason, Version: v.Version, Value: v.Value}
+func bare(v *store.KVPreconditionError) store.KVPreconditionError {
+	return store.KVPreconditionError{Known: v.Known, Index: v.Index, Reason: v.Reason, Version: v.Version, Value: v.Value}
 }
 
 func TestKVVersionsAreUniqueAndLow(t *testing.T) {
@@ -492,7 +492,7 @@ func TestKVList(t *testing.T) {
 	require.NoError(t, err)
 	require.JSONEq(t, `{"rows":[],"truncated":false,"nextAfter":null,"bytes":0}`, string(doc))
 	_, err = b.store.KVList(t.Context(), store.DefaultTenant(), store.KVPage{Namespace: "Bad"})
-	var rejected *store.KVRefused
+	var rejected *store.KVRequestError
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, "kv_bad_namespace", rejected.Reason)
 

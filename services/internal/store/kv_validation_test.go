@@ -128,7 +128,7 @@ func TestKVOperationsAreValidated(t *testing.T) {
 				b.elements(out, len(ops))
 				continue
 			}
-			var rejected *store.KVRefused
+			var rejected *store.KVRequestError
 			require.ErrorAs(t, err, &rejected, c.name)
 			require.Equal(t, c.reason, rejected.Reason, c.name)
 			large := strings.HasSuffix(c.reason, "_too_large")
@@ -202,7 +202,7 @@ func TestKVCallsAreBounded(t *testing.T) {
 	require.Empty(t, b.kv(), "an empty array returns an empty array")
 
 	_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), []byte(`{}`))
-	var rejected *store.KVRefused
+	var rejected *store.KVRequestError
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, store.KVBadRequest, rejected.Reason)
 	for _, call := range []string{
@@ -219,7 +219,7 @@ func TestKVOperationsThatJSONBRejects(t *testing.T) {
 	b := setup(t)
 	for _, value := range []string{`"\u0000"`, `"\ud800"`, `1e200000`, strings.Repeat("[", 20000) + strings.Repeat("]", 20000), `{`} {
 		_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{put("k", `"forever":true,"value":`+value)}))
-		var rejected *store.KVRefused
+		var rejected *store.KVRequestError
 		require.ErrorAs(t, err, &rejected, "%.20s", value)
 		require.Equal(t, store.KVBadRequest, rejected.Reason)
 	}
@@ -275,5 +275,5 @@ func TestKVPassesServerErrorsThrough(t *testing.T) {
 	b.exec(`ALTER TABLE queen.kv RENAME TO kv_gone`)
 	_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{getOp("k")}))
 	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
-	require.NotErrorAs(t, err, new(*store.KVRefused))
+	require.NotErrorAs(t, err, new(*store.KVRequestError))
 }

@@ -48,7 +48,7 @@ func (f MessageFilter) json() (string, error) {
 }
 
 // ListMessages lists messages, newest first, without their content (list_messages_v1). A listing
-// that would read too many partitions returns *BrowseRefused.
+// that would read too many partitions returns *FilterError.
 func (s *Store) ListMessages(ctx context.Context, f MessageFilter) (json.RawMessage, error) {
 	body, err := f.json()
 	if err != nil {

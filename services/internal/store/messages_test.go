@@ -282,7 +282,7 @@ func TestThePartitionsOfAPageAreBounded(t *testing.T) {
 	require.Len(t, b.list(f).Messages, 1)
 	partitions(16384)
 	_, err := b.store.ListMessages(t.Context(), f)
-	var rejected *store.BrowseRefused
+	var rejected *store.FilterError
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, "more than 16384 partitions were written since the end of this time: name a queue or a partition", rejected.Text)
 	require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err))

@@ -14,21 +14,19 @@ import (
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
-// TimersRefused is the error of timer operations that were rejected as invalid. Nothing was
+// TimersRequestError is the error of timer operations that were rejected as invalid. Nothing was
 // written.
-//
-//nolint:errname // the name is released
-type TimersRefused struct {
+type TimersRequestError struct {
 	Text  string // names the operation and what is wrong with it
 	Hint  string // describes valid input; may be empty
 	cause error
 }
 
 // Error implements error.
-func (e *TimersRefused) Error() string { return e.Text }
+func (e *TimersRequestError) Error() string { return e.Text }
 
 // Unwrap returns the database error.
-func (e *TimersRefused) Unwrap() error { return e.cause }
+func (e *TimersRequestError) Unwrap() error { return e.cause }
 
 // TimersApplied is the outcome of timer operations.
 type TimersApplied struct {
@@ -43,7 +41,7 @@ type TimersApplied struct {
 
 // TimersApply atomically schedules, reschedules and cancels one tenant's timers
 // (log_timers_apply_v1). ops is a JSON array, and producerSub is the authenticated caller or "".
-// Invalid operations return *TimersRefused.
+// Invalid operations return *TimersRequestError.
 func (s *Store) TimersApply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (TimersApplied, error) {
 	var text []byte
 	caller := sqlcall.For(s.db, tenant).ConfirmedIf(func() bool {
@@ -75,16 +73,16 @@ func timersApplied(text []byte) (TimersApplied, error) {
 	return out, nil
 }
 
-// timersError converts a validation error to *TimersRefused and returns other errors unchanged.
+// timersError converts a validation error to *TimersRequestError and returns other errors unchanged.
 func timersError(err error) error {
 	var pg *pgconn.PgError
 	switch {
 	case !errors.As(err, &pg):
 		return err
 	case pg.Code == "22023": // raised by the procedure or by the base64 decoder
-		return &TimersRefused{Text: pg.Message, Hint: pg.Hint, cause: err}
+		return &TimersRequestError{Text: pg.Message, Hint: pg.Hint, cause: err}
 	case rejectedByJSONB(err):
-		return &TimersRefused{Text: "QTIMER the operations cannot be read as JSON: " + pg.Message, cause: err}
+		return &TimersRequestError{Text: "QTIMER the operations cannot be read as JSON: " + pg.Message, cause: err}
 	}
 	return err
 }

@@ -440,7 +440,7 @@ func TestTimersPassServerErrorsThrough(t *testing.T) {
 	b.exec(`ALTER TABLE queen.log_timers RENAME TO timers_gone`)
 	_, err := b.store.TimersApply(t.Context(), store.DefaultTenant(), "", list([]string{schedule("a", 0)}))
 	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
-	require.NotErrorAs(t, err, new(*store.TimersRefused))
+	require.NotErrorAs(t, err, new(*store.TimersRequestError))
 	_, err = b.store.TimersClaim(t.Context(), store.TimerClaim{Shards: store.Shards(0), Lease: time.Second, Rows: 1})
 	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
 }

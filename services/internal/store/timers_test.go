@@ -82,7 +82,7 @@ func TestTimerOperationsAreValidated(t *testing.T) {
 			require.NoError(t, err, c.name)
 			continue
 		}
-		var rejected *store.TimersRefused
+		var rejected *store.TimersRequestError
 		require.ErrorAs(t, err, &rejected, c.name)
 		require.Contains(t, rejected.Text, c.text, c.name)
 		require.Equal(t, "22023", sqlState(t, err), c.name)
@@ -101,7 +101,7 @@ func TestTimerOperationsAreValidated(t *testing.T) {
 		`[`: "cannot be read as JSON",
 	} {
 		_, err := b.store.TimersApply(t.Context(), store.DefaultTenant(), "", []byte(ops))
-		var rejected *store.TimersRefused
+		var rejected *store.TimersRequestError
 		require.ErrorAs(t, err, &rejected, ops)
 		require.Contains(t, rejected.Text, text)
 		require.Equal(t, "[]", b.timerDump(), ops)
@@ -271,7 +271,7 @@ func TestTimersListAndCount(t *testing.T) {
 		require.Equal(t, "22023", sqlState(t, b.try(call)), call)
 	}
 	_, err := b.store.TimersList(t.Context(), store.DefaultTenant(), "", "", 0)
-	require.ErrorAs(t, err, new(*store.TimersRefused))
+	require.ErrorAs(t, err, new(*store.TimersRequestError))
 
 	b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
 		SELECT 'many', 'k' || g, now(), 't', gen_random_uuid(), '' FROM generate_series(1, 1001) AS g`)

@@ -226,7 +226,7 @@ func TestInvalidPageTokensAreRejected(t *testing.T) {
 			"letters":  second(b.store.DLQMessages(t.Context(), store.DLQFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), After: mark})),
 			"messages": second(b.store.ListMessages(t.Context(), store.MessageFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), After: mark})),
 		} {
-			var rejected *store.BrowseRefused
+			var rejected *store.FilterError
 			require.ErrorAs(t, err, &rejected, "%s: %s", name, mark)
 			require.Equal(t, `after must be the "next" of an earlier page`, rejected.Text)
 		}

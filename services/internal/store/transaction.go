@@ -86,7 +86,7 @@ func (t *Transaction) kvOrTimerRejection(pg *pgconn.PgError) *TxRefused {
 	if len(t.KV) == 0 && len(t.Timers) == 0 {
 		return nil
 	}
-	var kv *KVRefused
+	var kv *KVRequestError
 	switch {
 	case pg.TableName == "kv" && errors.As(kvError(pg), &kv):
 		if kv.TooLarge {
@@ -195,8 +195,8 @@ func (a *TxAck) encode(key *envelope.Key) txAckJSON {
 }
 
 // Transaction applies pushes, acks, key operations and timer operations atomically
-// (log_transaction_wire_v1). It returns *TxRefused if the request is rejected, and *KVPrecondition
-// if a required key write fails its condition. In both cases nothing is written. A *KVPrecondition
+// (log_transaction_wire_v1). It returns *TxRefused if the request is rejected, and *KVPreconditionError
+// if a required key write fails its condition. In both cases nothing is written. A *KVPreconditionError
 // wraps a *TxRefused if an ack had also been applied before.
 func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResult, error) {
 	body, err := t.encode(s.db.Keys().Current())
@@ -210,7 +210,7 @@ func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResu
 	caller := sqlcall.For(s.db, t.Tenant).ConfirmedIf(func() bool { return len(t.Pushes)+len(t.Acks) == 0 })
 	text, err := cursorsLastJSON(ctx, caller, "transaction", t.Tenant, cursors, `SELECT queen.log_transaction_wire_v1($1)`, body)
 	if err != nil {
-		var lost *KVPrecondition
+		var lost *KVPreconditionError
 		if errors.As(kvError(err), &lost) {
 			return TransactionResult{}, lost
 		}

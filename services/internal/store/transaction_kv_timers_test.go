@@ -128,9 +128,9 @@ func TestTransactionWithKeysAndTimersChangesNothingWhenRejected(t *testing.T) {
 			require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err))
 			require.False(t, sqlcall.Ambiguous(err))
 			if c.reason == "" {
-				var lost *store.KVPrecondition
+				var lost *store.KVPreconditionError
 				require.ErrorAs(t, err, &lost)
-				require.Equal(t, store.KVPrecondition{Known: true, Index: 1, Reason: "exists", Version: taken.version(t), Value: json.RawMessage(`{"by": "x"}`)}, bare(lost))
+				require.Equal(t, store.KVPreconditionError{Known: true, Index: 1, Reason: "exists", Version: taken.version(t), Value: json.RawMessage(`{"by": "x"}`)}, bare(lost))
 				return
 			}
 			var rejected *store.TxRefused

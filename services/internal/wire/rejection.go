@@ -2,11 +2,9 @@ package wire
 
 import "time"
 
-// Refusal is the error for a rejected request on keys or timers. Clients branch on the
+// RejectionError is the error for a rejected request on keys or timers. Clients branch on the
 // code and may read the reason. The detail is human-readable.
-//
-//nolint:errname // the name is released
-type Refusal struct {
+type RejectionError struct {
 	// Status is unused: the broker derives the HTTP status from Code.
 	Status int
 	Code   string // the member "error" of the response, such as kv_bad_request
@@ -29,7 +27,7 @@ const (
 )
 
 // Error implements error.
-func (r *Refusal) Error() string {
+func (r *RejectionError) Error() string {
 	text := r.Code
 	if r.Reason != "" {
 		text += ": " + r.Reason
@@ -41,19 +39,19 @@ func (r *Refusal) Error() string {
 }
 
 // Unwrap returns the cause.
-func (r *Refusal) Unwrap() error { return r.Cause }
+func (r *RejectionError) Unwrap() error { return r.Cause }
 
 // RetrySeconds returns the value of the Retry-After header, or 0 if there is none.
-func (r *Refusal) RetrySeconds() int {
+func (r *RejectionError) RetrySeconds() int {
 	if r.RetryAfter <= 0 {
 		return 0
 	}
 	return int((r.RetryAfter + time.Second - 1) / time.Second)
 }
 
-// AppendRefusal renders the response body for r. Reason and detail are left out
+// AppendRejection renders the response body for r. Reason and detail are left out
 // when they are empty.
-func AppendRefusal(dst []byte, r *Refusal) []byte {
+func AppendRejection(dst []byte, r *RejectionError) []byte {
 	dst = append(dst, `{"error":`...)
 	dst = AppendString(dst, r.Code)
 	if r.Reason != "" {

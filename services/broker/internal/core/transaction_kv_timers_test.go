@@ -276,7 +276,7 @@ func codeOf(t *testing.T, err error) string {
 	if errors.As(err, &malformed) {
 		return wire.ReasonBadRequest
 	}
-	var rejection *wire.Refusal
+	var rejection *wire.RejectionError
 	require.ErrorAs(t, err, &rejection)
 	return rejection.Code
 }

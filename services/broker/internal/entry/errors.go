@@ -33,7 +33,7 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Text }
 
-// The codes of a *wire.Refusal for a request on keys or timers that is wrong. A Refusal has no Kind, so its code decides.
+// The codes of a *wire.RejectionError for a request on keys or timers that is wrong. A Refusal has no Kind, so its code decides.
 const (
 	CodeKVBadRequest     = "kv_bad_request"
 	CodeTimersBadRequest = "timers_bad_request"

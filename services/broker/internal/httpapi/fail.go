@@ -47,7 +47,7 @@ func (c *Exchange) LogFailure(err error) (text, detail string, logged bool) {
 // inRouteFormat converts a temporary rejection by the entry rules to the error that the clients of the
 // route know from any outage.
 func (c *Exchange) inRouteFormat(err error) error {
-	rejection := &wire.Refusal{RetryAfter: limits.RetryAfter, Cause: err}
+	rejection := &wire.RejectionError{RetryAfter: limits.RetryAfter, Cause: err}
 	switch {
 	case errors.Is(err, entry.ErrNotConnected):
 		rejection.Reason, rejection.Detail = "connection", entry.NotConnectedText
@@ -110,16 +110,16 @@ func (c *Exchange) fail(err error) {
 }
 
 // reject writes the error body of the routes for keys and timers.
-func (c *Exchange) reject(status int, r *wire.Refusal) {
+func (c *Exchange) reject(status int, r *wire.RejectionError) {
 	c.SetRetryAfter(r)
 	if r.Hint != "" {
 		c.Response().Header().Set(headerTimersHint, r.Hint)
 	}
-	_ = c.Respond(status, wire.AppendRefusal(nil, r))
+	_ = c.Respond(status, wire.AppendRejection(nil, r))
 }
 
 // SetRetryAfter sets Retry-After if the rejected request may be retried.
-func (c *Exchange) SetRetryAfter(r *wire.Refusal) {
+func (c *Exchange) SetRetryAfter(r *wire.RejectionError) {
 	if seconds := r.RetrySeconds(); seconds > 0 {
 		c.Response().Header().Set(echo.HeaderRetryAfter, strconv.Itoa(seconds))
 	}

@@ -211,14 +211,14 @@ func TestEngineRejectionUsesTheTransactionFormat(t *testing.T) {
 func TestRejectedKeyOperationsUseTheTransactionFormat(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	rejection := &wire.Refusal{Code: "kv_disabled", Detail: "off"}
+	rejection := &wire.RejectionError{Code: "kv_disabled", Detail: "off"}
 	b.run = func(wire.TxRequest) (wire.TxResponse, error) { return wire.TxResponse{}, rejection }
 	res, body := b.call("POST", "/api/v1/transaction", `{"kv":[{"op":"get"}]}`)
 	require.Equal(t, http.StatusForbidden, res.StatusCode)
 	require.Empty(t, res.Header.Get("Retry-After"))
 	require.Regexp(t, `^\{"transactionId":"[0-9a-f-]{36}","success":false,"reason":"kv_disabled","error":"kv_disabled","detail":"off","results":\[\]\}$`, body)
 
-	rejection = &wire.Refusal{Code: wire.CodeRateLimited, RetryAfter: 1100 * time.Millisecond}
+	rejection = &wire.RejectionError{Code: wire.CodeRateLimited, RetryAfter: 1100 * time.Millisecond}
 	res, body = b.call("POST", "/api/v1/transaction", `{"kv":[{"op":"get"}]}`)
 	require.Equal(t, http.StatusTooManyRequests, res.StatusCode)
 	require.Equal(t, "2", res.Header.Get("Retry-After"))

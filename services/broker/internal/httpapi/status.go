@@ -36,7 +36,7 @@ var (
 )
 
 const (
-	// CodeConditionFailed is the code of a *wire.Refusal for a conditional header that is false.
+	// CodeConditionFailed is the code of a *wire.RejectionError for a conditional header that is false.
 	CodeConditionFailed = "kv_precondition_failed"
 )
 
@@ -48,17 +48,17 @@ type failure struct {
 	code   string // the member "code", usually empty
 	detail string // the member "detail", usually empty
 	// rejection replaces the three texts on the routes of keys and timers.
-	rejection *wire.Refusal
+	rejection *wire.RejectionError
 }
 
 // classify is the one table that maps errors to HTTP statuses. It looks at the type, the
 // identity or the code of an error, never at its text. The first matching row applies.
 func classify(err error) failure {
 	var (
-		rejection *wire.Refusal
+		rejection *wire.RejectionError
 		code      string
 		malformed *wire.Error
-		filter    *store.BrowseRefused
+		filter    *store.FilterError
 		call      *dbcall.CallError
 		damaged   *deliver.DamagedError
 		denied    *auth.Error
@@ -188,7 +188,7 @@ func failureOf(ctx context.Context, err error) failure {
 		return failure{status: statusClientGone, text: "client closed the request"}
 	}
 	if f.code != codeSuspended {
-		f.rejection, _ = errors.AsType[*wire.Refusal](err)
+		f.rejection, _ = errors.AsType[*wire.RejectionError](err)
 	}
 	return f
 }

@@ -194,7 +194,7 @@ func TestBadTimerBodiesUseTheTimerErrorFormat(t *testing.T) {
 func TestRejectedTimersCarryTheirHeaders(t *testing.T) {
 	t.Parallel()
 	b, fake := setupTimers(t)
-	fake.rejection = &wire.Refusal{
+	fake.rejection = &wire.RejectionError{
 		Code: "timers_disabled", Reason: "paused", RetryAfter: 1500 * time.Millisecond, Hint: "DELETE",
 	}
 	header := b.rejected("POST", "/api/v1/timers", "[{}]", http.StatusServiceUnavailable, "timers_disabled", "paused")

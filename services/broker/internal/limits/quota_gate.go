@@ -41,7 +41,7 @@ type TimersDemand struct {
 	InTransaction bool // the operations are part of a transaction
 }
 
-// KV admits a call of key/value operations, or rejects it with a *wire.Refusal. The charge is nil
+// KV admits a call of key/value operations, or rejects it with a *wire.RejectionError. The charge is nil
 // if there is nothing to refund.
 func (k *Quotas) KV(id uuid.UUID, d KVDemand) (*Charge, error) {
 	rejected := func(reason int) { k.metrics.rejectedKV(reason, d.Reads > 0, d.Writes > 0) }
@@ -58,8 +58,8 @@ func (k *Quotas) KV(id uuid.UUID, d KVDemand) (*Charge, error) {
 // switchedOff returns the error for a disabled feature. It is retryable, except inside a
 // transaction, whose client would repeat all the other operations too and treat this broker as
 // broken.
-func switchedOff(code, detail string, inTransaction bool) *wire.Refusal {
-	r := &wire.Refusal{Code: code, RetryAfter: pauseRetry, Detail: detail}
+func switchedOff(code, detail string, inTransaction bool) *wire.RejectionError {
+	r := &wire.RejectionError{Code: code, RetryAfter: pauseRetry, Detail: detail}
 	if inTransaction {
 		r.RetryAfter = 0
 	}
@@ -82,7 +82,7 @@ func (k *Quotas) Timers(id uuid.UUID, d TimersDemand) (*Charge, error) {
 	return c, nil
 }
 
-func (k *Quotas) schedule(id uuid.UUID, d TimersDemand) (*Charge, *wire.Refusal) {
+func (k *Quotas) schedule(id uuid.UUID, d TimersDemand) (*Charge, *wire.RejectionError) {
 	if !k.Switches().TimersSchedule {
 		k.metrics.rejectedTimers(disabled)
 		return nil, switchedOff(CodeTimersDisabled,
@@ -104,7 +104,7 @@ type request struct {
 	more          [resources]int64
 }
 
-// pass calls admit and converts its nil *wire.Refusal to a nil error.
+// pass calls admit and converts its nil *wire.RejectionError to a nil error.
 func (k *Quotas) pass(id uuid.UUID, q request) (*Charge, error) {
 	c, rejection := k.admit(id, q)
 	if rejection != nil {
@@ -114,7 +114,7 @@ func (k *Quotas) pass(id uuid.UUID, q request) (*Charge, error) {
 }
 
 // admit checks the grant, the usage and the rate, in that order.
-func (k *Quotas) admit(id uuid.UUID, q request) (*Charge, *wire.Refusal) {
+func (k *Quotas) admit(id uuid.UUID, q request) (*Charge, *wire.RejectionError) {
 	if rejection := k.granted(id, &q); rejection != nil {
 		q.rejected(overQuota)
 		return nil, rejection
@@ -123,7 +123,7 @@ func (k *Quotas) admit(id uuid.UUID, q request) (*Charge, *wire.Refusal) {
 	charge, full, ok := t.occupy(q.more)
 	if !ok {
 		q.rejected(overQuota)
-		return nil, &wire.Refusal{
+		return nil, &wire.RejectionError{
 			Code: q.quota, Reason: q.quota,
 			Detail: fmt.Sprintf("the quota of %s is used up; reading and deleting stay possible", resourceNames()[full]),
 		}
@@ -137,14 +137,14 @@ func (k *Quotas) admit(id uuid.UUID, q request) (*Charge, *wire.Refusal) {
 }
 
 // granted checks whether a tenant may use keys and timers at all.
-func (k *Quotas) granted(id uuid.UUID, q *request) *wire.Refusal {
+func (k *Quotas) granted(id uuid.UUID, q *request) *wire.RejectionError {
 	r := k.quotas.Load()
 	needsGrant := k.cfg.RequireGrant && (!k.cfg.ExemptDefault || id != store.DefaultTenant())
 	if r == nil {
 		if !needsGrant {
 			return nil
 		}
-		return &wire.Refusal{
+		return &wire.RejectionError{
 			Code: q.absent, Reason: ReasonUnread, RetryAfter: hotFloor,
 			Detail: "the quotas of tenants have not been read yet",
 		}
@@ -152,9 +152,9 @@ func (k *Quotas) granted(id uuid.UUID, q *request) *wire.Refusal {
 	quota := r.quota(id)
 	switch {
 	case !quota.Enabled:
-		return &wire.Refusal{Code: wire.CodeFeatureGated, Detail: q.noun + " are disabled for this tenant"}
+		return &wire.RejectionError{Code: wire.CodeFeatureGated, Detail: q.noun + " are disabled for this tenant"}
 	case needsGrant && !quota.Granted:
-		return &wire.Refusal{Code: wire.CodeFeatureGated, Detail: q.noun + " are not granted to this tenant"}
+		return &wire.RejectionError{Code: wire.CodeFeatureGated, Detail: q.noun + " are not granted to this tenant"}
 	}
 	return nil
 }
@@ -167,7 +167,7 @@ type bucket struct {
 }
 
 // takeTokens takes a request's tokens from all of its buckets, or from none.
-func (k *Quotas) takeTokens(t *tenant, q *request) *wire.Refusal {
+func (k *Quotas) takeTokens(t *tenant, q *request) *wire.RejectionError {
 	reads, writes := t.limits()
 	take := tokens{now: time.Now()}
 	for _, b := range []bucket{
@@ -181,7 +181,7 @@ func (k *Quotas) takeTokens(t *tenant, q *request) *wire.Refusal {
 		if never {
 			wait = k.cfg.Refresh // the quota cannot change before the next read
 		}
-		return &wire.Refusal{
+		return &wire.RejectionError{
 			Code: wire.CodeRateLimited, RetryAfter: wait,
 			Detail: fmt.Sprintf("%g operations per second are allowed for %s", float64(b.limiter.Limit()), b.whose),
 		}

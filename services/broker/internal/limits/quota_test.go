@@ -104,7 +104,7 @@ func limit(n int64) *int64 { return &n }
 // rejected requires a rejection with the given code, and returns its Retry-After.
 func rejected(t *testing.T, err error, code string) time.Duration {
 	t.Helper()
-	var r *wire.Refusal
+	var r *wire.RejectionError
 	require.ErrorAs(t, err, &r)
 	require.Equal(t, code, r.Code, r)
 	return r.RetryAfter
@@ -426,7 +426,7 @@ func TestScheduleIsRejectedWithAHint(t *testing.T) {
 		for others, hinted := range map[bool]bool{true: true, false: false} {
 			_, err := k.Timers(acme, limits.TimersDemand{Schedules: 1, Others: others})
 			require.Positive(t, rejected(t, err, "timers_disabled"))
-			var r *wire.Refusal
+			var r *wire.RejectionError
 			require.ErrorAs(t, err, &r)
 			require.Equal(t, hinted, r.Hint != "")
 		}

@@ -69,7 +69,7 @@ type Stager struct {
 func checkDelayed(items []wire.PushItem, delays []Delay) error {
 	for _, d := range delays {
 		if n := len(items[d.Item].Payload); n > MaxStagedBytes {
-			return &wire.Refusal{Code: wire.CodePayloadTooLarge, Detail: fmt.Sprintf(
+			return &wire.RejectionError{Code: wire.CodePayloadTooLarge, Detail: fmt.Sprintf(
 				"items[%d]: the payload has %d bytes, and a delayed item may have %d; nothing was stored", d.Item, n, MaxStagedBytes)}
 		}
 	}

@@ -68,7 +68,7 @@ func New(cfg config.Engine, deps Deps) *Service {
 // returns only when every item has a result and the payloads are no longer being read, so a client
 // that disconnects after admission does not interrupt it. delays lists the items that are due later, in their order.
 //
-// ErrOverloaded, a suspension, a *wire.Refusal and the context's error come without
+// ErrOverloaded, a suspension, a *wire.RejectionError and the context's error come without
 // results and mean that nothing was stored. ErrMaintenance and ErrUnavailable come with results.
 func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem, delays ...Delay) ([]wire.PushResult, error) {
 	if len(items) == 0 {

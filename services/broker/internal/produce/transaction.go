@@ -128,7 +128,7 @@ func (b *TxPushes) deduplicates(ctx context.Context, queue string) (bool, error)
 	return on, nil
 }
 
-// Admit returns a *wire.Refusal if a queue of the batch has reached its maxSize. acked is as for
+// Admit returns a *wire.RejectionError if a queue of the batch has reached its maxSize. acked is as for
 // queues.Backlog.Admit.
 func (b *TxPushes) Admit(ctx context.Context, acked ...uuid.UUID) error {
 	if len(b.partitions) == 0 {

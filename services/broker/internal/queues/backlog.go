@@ -120,7 +120,7 @@ func (g *Backlog) Reset() {
 	g.list.Store(&list{})
 }
 
-// Admit returns a *wire.Refusal if any queue of a request is full. pushes yields queue names with
+// Admit returns a *wire.RejectionError if any queue of a request is full. pushes yields queue names with
 // numbers of messages, and may repeat a name.
 //
 // acked lists the partitions that the request acknowledges in. Their queues are exempt, because a
@@ -202,14 +202,14 @@ func (q bounded) interval() time.Duration {
 }
 
 // full returns the rejection for a queue, or nil if it is not known to be full.
-func (g *Backlog) full(q bounded) *wire.Refusal {
+func (g *Backlog) full(q bounded) *wire.RejectionError {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	age := time.Since(q.at)
 	if q.pending < q.MaxSize || age > BacklogMaxAge {
 		return nil
 	}
-	return &wire.Refusal{
+	return &wire.RejectionError{
 		Code: CodeQueueFull, RetryAfter: max(q.interval()-age, FastInterval),
 		Detail: fmt.Sprintf("queue %q has %d pending messages and its maxSize is %d; nothing was stored", q.Name, q.pending, q.MaxSize),
 	}

@@ -123,7 +123,7 @@ func TestASlowCountRunsLessOftenAndDelaysNoPush(t *testing.T) {
 	run(t, func(t *testing.T, b *bench) {
 		b.pending.Store(100)
 		b.cost.Store(int64(250 * time.Millisecond))
-		refusal, ok := errors.AsType[*wire.Refusal](b.push("q", 1))
+		refusal, ok := errors.AsType[*wire.RejectionError](b.push("q", 1))
 		require.True(t, ok)
 		require.Equal(t, 5, refusal.RetrySeconds(), "the time until the next count")
 		waited, rejected := b.pushFor("q", 49*time.Second)

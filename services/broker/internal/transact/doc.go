@@ -6,7 +6,7 @@
 //   - A *wire.Error: the broker found them malformed or too many.
 //   - A result with a reason, as for a duplicate, if the database could also have detected the problem:
 //     bad_request, payload_too_large, timer_horizon_exceeded or kv_precondition.
-//   - A *wire.Refusal from limits.Quotas. It has a RetryAfter only for conditions that clear by
+//   - A *wire.RejectionError from limits.Quotas. It has a RetryAfter only for conditions that clear by
 //     themselves within seconds: a rate limit, or required grants that are not loaded yet.
 //
 // A disabled feature has no RetryAfter here, although it has one outside of a transaction. Only one

@@ -80,7 +80,7 @@ func (a *Routes) transaction(c *httpapi.Exchange) error {
 // operations are currently not allowed. It returns any other error unchanged.
 func rejectTransaction(c *httpapi.Exchange, err error) error {
 	var malformed *wire.Error
-	var rejection *wire.Refusal
+	var rejection *wire.RejectionError
 	var resp wire.TxResponse
 	switch {
 	case errors.As(err, &malformed):

@@ -131,7 +131,7 @@ const rolledBack = "; transaction rolled back"
 // database. A malformed operation is a bad request, like any other malformed part of the body.
 // Errors from switches, quotas and rate limits are returned unchanged.
 func (s *Service) decline(err error) (wire.TxResponse, error) {
-	var rejection *wire.Refusal
+	var rejection *wire.RejectionError
 	if !errors.As(err, &rejection) {
 		return wire.TxResponse{}, err
 	}
@@ -159,7 +159,7 @@ func (s *Service) rejection(reason, text string) (wire.TxResponse, error) {
 }
 
 // lost builds the response for a transaction whose required write was not applied.
-func (t *request) lost(p *store.KVPrecondition) wire.TxResponse {
+func (t *request) lost(p *store.KVPreconditionError) wire.TxResponse {
 	ending, code := rolledBack, wire.AckCode("")
 	if repeat, ok := errors.AsType[*store.TxRefused](p); ok {
 		ending, code = "; "+repeat.Text, repeat.Code

@@ -179,7 +179,7 @@ func TestFailedPreconditionIsAResponse(t *testing.T) {
 	t.Parallel()
 	r := setupLimited(t)
 	r.delivered(pid1, "l", 7, "a")
-	r.store.errs = []error{&store.KVPrecondition{Known: true, Index: 2, Reason: "exists", Version: 9, Value: json.RawMessage(`"theirs"`)}}
+	r.store.errs = []error{&store.KVPreconditionError{Known: true, Index: 2, Reason: "exists", Version: 9, Value: json.RawMessage(`"theirs"`)}}
 	req := kvTimers(putOp, scheduleOp(0))
 	req.Ops = []wire.TxOp{pushOp("q", "a", "x", "1"), pushOp("q", "a", "x", "1"), ackOp("a", pid1, wire.AckCompleted, "l")}
 	resp, err := r.send(t, req)
@@ -194,7 +194,7 @@ func TestFailedPreconditionIsAResponse(t *testing.T) {
 	require.Empty(t, r.woken)
 	require.Empty(t, r.due)
 
-	r.store.errs = []error{&store.KVPrecondition{}}
+	r.store.errs = []error{&store.KVPreconditionError{}}
 	resp, err = r.send(t, kvTimers(putOp, ""))
 	require.NoError(t, err)
 	require.Equal(t, map[string]any{
@@ -238,7 +238,7 @@ func TestChargesFollowTheOutcome(t *testing.T) {
 		"a lost response":           {context.DeadlineExceeded, pushOp("q", "a", "x", "1"), true},
 		"a session that ended":      {&pgconn.PgError{Severity: "FATAL", Code: "57P01", Message: "terminating connection"}, pushOp("q", "a", "x", "1"), true},
 		"rejected":                  {&store.TxRefused{Reason: store.TxReasonDuplicate, Text: "QDUP"}, pushOp("q", "a", "x", "1"), false},
-		"a failed precondition":     {&store.KVPrecondition{}, pushOp("q", "a", "x", "1"), false},
+		"a failed precondition":     {&store.KVPreconditionError{}, pushOp("q", "a", "x", "1"), false},
 		"a data error":              {&pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "x"}, pushOp("q", "a", "x", "1"), false},
 		"not submitted":             {nil, wire.TxOp{Kind: wire.TxAck, Ack: wire.AckItem{PartitionID: "nope"}}, false},
 		"committed, without pushes": {nil, ackOp("a", pid1, wire.AckCompleted, ""), true},
@@ -365,7 +365,7 @@ func TestSwitchesAndQuotasRejectTransactions(t *testing.T) {
 				require.True(t, resp.Success)
 				return
 			}
-			var rejection *wire.Refusal
+			var rejection *wire.RejectionError
 			require.ErrorAs(t, err, &rejection)
 			require.Equal(t, c.code, rejection.Code)
 			require.Equal(t, c.code == wire.CodeRateLimited, rejection.RetryAfter > 0, "a final rejection has no Retry-After")
@@ -402,7 +402,7 @@ func TestTransactionsWithKeysAndTimersAreCounted(t *testing.T) {
 	r.store.kv, r.store.timers.Results = `[{},{}]`, json.RawMessage(`[{}]`)
 	_, err = r.send(t, kvTimers(putOp+","+putOp, cancelOp))
 	require.NoError(t, err)
-	r.store.errs = []error{&store.KVPrecondition{}}
+	r.store.errs = []error{&store.KVPreconditionError{}}
 	_, err = r.send(t, kvTimers(putOp, ""))
 	require.NoError(t, err)
 	_, err = r.send(t, kvTimers("", scheduleOp(91*24*time.Hour)))

@@ -45,7 +45,7 @@ func newMetrics(meter metric.Meter) *metrics {
 func (m *metrics) record(ctx context.Context, resp wire.TxResponse, err error) {
 	outcome := resp.Reason
 	var malformed *wire.Error
-	var heldBack *wire.Refusal
+	var heldBack *wire.RejectionError
 	switch {
 	case errors.As(err, &malformed):
 		outcome = wire.ReasonBadRequest

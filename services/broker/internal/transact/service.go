@@ -30,7 +30,7 @@ import (
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
-// The errors of Run, in addition to *wire.Error and *wire.Refusal.
+// The errors of Run, in addition to *wire.Error and *wire.RejectionError.
 var (
 	// ErrOverloaded rejects a request before it has changed anything.
 	ErrOverloaded = limits.ErrOverloaded
@@ -116,7 +116,7 @@ func New(cfg Config, deps Deps) *Service {
 
 // Run executes one transaction atomically. A rejection by the database is reported in the response,
 // not as an error. The error is ErrOverloaded, ErrUnknown, ErrFailed, a suspension, the context's error, a
-// *wire.Error, or a *wire.Refusal from a switch, quota, rate limit or full queue. Once the request
+// *wire.Error, or a *wire.RejectionError from a switch, quota, rate limit or full queue. Once the request
 // is admitted, a client that disconnects does not interrupt it.
 func (s *Service) Run(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest) (wire.TxResponse, error) {
 	resp, err := s.run(ctx, tenant, producerSub, req)
@@ -261,7 +261,7 @@ func ackRejected(err error) bool {
 // failed builds the response for a transaction that did not commit or whose outcome is unknown.
 func (t *request) failed(ctx context.Context, err error) (wire.TxResponse, error) {
 	var rejected *store.TxRefused
-	var lost *store.KVPrecondition
+	var lost *store.KVPreconditionError
 	text, fromServer := dbcall.ServerText(err)
 	var resp wire.TxResponse
 	switch {

@@ -48,7 +48,7 @@ func (s *Service) scan(ctx context.Context, list lister, c Criteria, limit int) 
 	}
 	for left > 0 && len(sc.kept) < limit && !sc.exhausted() {
 		rows, more, err := list(ctx, sc.last, min(left, searchRows))
-		if refused := new(store.BrowseRefused); sc.last != nil && errors.As(err, &refused) {
+		if refused := new(store.FilterError); sc.last != nil && errors.As(err, &refused) {
 			break // the client gets the matches so far, and the error when it continues
 		}
 		if err != nil {

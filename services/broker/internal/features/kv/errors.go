@@ -33,7 +33,7 @@ func paused() error {
 
 // rejection converts an error of the store to an API error.
 func rejection(err error) error {
-	var requested *store.KVRefused
+	var requested *store.KVRequestError
 	r := failure(err)
 	if errors.As(err, &requested) {
 		r = rejectedFor(requested)
@@ -42,8 +42,8 @@ func rejection(err error) error {
 	return r
 }
 
-func rejectedFor(r *store.KVRefused) *wire.Refusal {
-	out := &wire.Refusal{Code: entry.CodeKVBadRequest, Reason: r.Reason, Detail: r.Detail}
+func rejectedFor(r *store.KVRequestError) *wire.RejectionError {
+	out := &wire.RejectionError{Code: entry.CodeKVBadRequest, Reason: r.Reason, Detail: r.Detail}
 	if r.TooLarge {
 		out.Code = wire.CodePayloadTooLarge
 	}
@@ -51,12 +51,12 @@ func rejectedFor(r *store.KVRefused) *wire.Refusal {
 }
 
 // failed reports whether a rejection is caused by the broker or the database, not by the request.
-func failed(r *wire.Refusal) bool {
+func failed(r *wire.RejectionError) bool {
 	return r.Code == limits.CodeKVUnavailable || r.Code == codeMisconfigured || r.Code == codeError
 }
 
 // failure maps the errors that the request did not cause.
-func failure(err error) *wire.Refusal {
+func failure(err error) *wire.RejectionError {
 	text, fromServer := dbcall.ServerText(err)
 	switch {
 	case errors.Is(err, pgdb.ErrExhausted):
@@ -74,19 +74,19 @@ func failure(err error) *wire.Refusal {
 	case sqlcall.Transient:
 		return unavailable(text, "")
 	case sqlcall.RetryLater:
-		return &wire.Refusal{Code: codeMisconfigured, Detail: text}
+		return &wire.RejectionError{Code: codeMisconfigured, Detail: text}
 	}
-	return &wire.Refusal{Code: codeError, Detail: text}
+	return &wire.RejectionError{Code: codeError, Detail: text}
 }
 
-func unavailable(reason, detail string) *wire.Refusal {
-	return &wire.Refusal{
+func unavailable(reason, detail string) *wire.RejectionError {
+	return &wire.RejectionError{
 		Code: limits.CodeKVUnavailable, Reason: reason, Detail: detail, RetryAfter: retryAfter,
 	}
 }
 
 func misread(reason, detail string) error {
-	return &wire.Refusal{Code: codeError, Reason: reason, Detail: detail}
+	return &wire.RejectionError{Code: codeError, Reason: reason, Detail: detail}
 }
 
 func sqlState(err error) string {

@@ -159,7 +159,7 @@ func (f *fuser) apply(batch []*waiter) (results []json.RawMessage, err error) {
 // repeatable reports whether a batch failed without effect, for a reason that may concern only one
 // of its operations.
 func repeatable(err error) bool {
-	var rejected *store.KVRefused
+	var rejected *store.KVRequestError
 	return errors.As(err, &rejected) || !sqlcall.Ambiguous(err) && !errors.Is(err, pgdb.ErrPool)
 }
 

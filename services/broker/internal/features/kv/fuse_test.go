@@ -214,7 +214,7 @@ func TestRejectedBatchIsRepeatedOneByOne(t *testing.T) {
 		alone  bool
 		reason string
 	}{
-		"rejected":      {&store.KVRefused{Reason: "kv_bad_key"}, true, ""},
+		"rejected":      {&store.KVRequestError{Reason: "kv_bad_key"}, true, ""},
 		"a lock":        {fmt.Errorf("apply: %w", &pgconn.PgError{Code: "55P03"}), true, ""},
 		"a timeout":     {fmt.Errorf("apply: %w", &pgconn.PgError{Code: "57014"}), true, ""},
 		"no connection": {errExhausted, false, "kv_pool_exhausted"},

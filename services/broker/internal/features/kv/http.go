@@ -219,11 +219,11 @@ func kvBody(c *httpapi.Exchange) ([]byte, error) {
 	case errors.As(err, &bad):
 		err = badKV(ReasonBadBody, bad.Text)
 	case errors.Is(err, httpapi.ErrEncoding):
-		err = &wire.Refusal{Code: entry.CodeKVBadRequest, Reason: ReasonBadBody, Detail: err.Error(), Cause: err}
+		err = &wire.RejectionError{Code: entry.CodeKVBadRequest, Reason: ReasonBadBody, Detail: err.Error(), Cause: err}
 	case errors.Is(err, limits.ErrTooLarge):
-		err = &wire.Refusal{Code: wire.CodePayloadTooLarge, Reason: reasonBodySize, Detail: err.Error()}
+		err = &wire.RejectionError{Code: wire.CodePayloadTooLarge, Reason: reasonBodySize, Detail: err.Error()}
 	case errors.Is(err, limits.ErrMemoryBusy):
-		err = &wire.Refusal{Code: wire.CodeRateLimited, Reason: reasonBodiesBusy, Detail: err.Error(), RetryAfter: limits.RetryAfter}
+		err = &wire.RejectionError{Code: wire.CodeRateLimited, Reason: reasonBodiesBusy, Detail: err.Error(), RetryAfter: limits.RetryAfter}
 	case errors.Is(err, httpapi.ErrCutOff), errors.Is(err, httpapi.ErrFraming):
 		err = badKV(ReasonBadBody, err.Error())
 	}
@@ -240,7 +240,7 @@ func badKVBody(err error) error {
 }
 
 func badKV(reason, detail string) error {
-	return &wire.Refusal{Code: entry.CodeKVBadRequest, Reason: reason, Detail: detail}
+	return &wire.RejectionError{Code: entry.CodeKVBadRequest, Reason: reason, Detail: detail}
 }
 
 // kvNamespaces handles GET /api/v1/resources/kv/namespaces.

@@ -150,7 +150,7 @@ func (k keyCondition) failure(version int64) error {
 	case header == httpapi.HeaderIfNoneMatch:
 		reason = "exists"
 	}
-	return &wire.Refusal{Code: httpapi.CodeConditionFailed, Reason: reason, Detail: header + " is false: " + state}
+	return &wire.RejectionError{Code: httpapi.CodeConditionFailed, Reason: reason, Detail: header + " is false: " + state}
 }
 
 func etag(version int64) string { return `"` + strconv.FormatInt(version, 10) + `"` }

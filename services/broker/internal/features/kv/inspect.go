@@ -54,7 +54,7 @@ const (
 
 // Inspect checks an array of operations against the limits and returns their demand. All other
 // validation is left to the database, so that its rules exist only once. The error is a
-// *wire.Refusal.
+// *wire.RejectionError.
 func Inspect(ops json.RawMessage, l config.KVLimits, inTransaction bool) (Demand, error) {
 	if inTransaction {
 		l.MaxOps, l.MaxKeys = min(l.MaxOps, maxOpsInTransaction), min(l.MaxKeys, maxKeysInTransaction)
@@ -312,7 +312,7 @@ func (in *inspector) count(op *operation) {
 
 // reject returns an error that names the current operation.
 func (in *inspector) reject(code, reason, format string, args ...any) error {
-	return &wire.Refusal{
+	return &wire.RejectionError{
 		Code: code, Reason: reason,
 		Detail: fmt.Sprintf("operation %d: ", in.demand.Ops-1) + fmt.Sprintf(format, args...),
 	}
@@ -335,5 +335,5 @@ func unquoted(value []byte) []byte {
 func badBody(detail string) error { return badRequest(ReasonBadBody, "%s", detail) }
 
 func badRequest(reason, format string, args ...any) error {
-	return &wire.Refusal{Code: entry.CodeKVBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
+	return &wire.RejectionError{Code: entry.CodeKVBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }

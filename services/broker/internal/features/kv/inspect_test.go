@@ -86,7 +86,7 @@ func TestLimitsOfACallOnBothSides(t *testing.T) {
 			_, err := kv.Inspect(json.RawMessage(tc.good), brokertest.Defaults(config.KVLimits{}), tc.inTransaction)
 			require.NoError(t, err)
 			_, err = kv.Inspect(json.RawMessage(tc.bad), brokertest.Defaults(config.KVLimits{}), tc.inTransaction)
-			var r *wire.Refusal
+			var r *wire.RejectionError
 			require.ErrorAs(t, err, &r)
 			require.Equal(t, tc.code, r.Code)
 			require.Equal(t, tc.reason, r.Reason, r.Detail)

@@ -38,7 +38,7 @@ const (
 )
 
 func outcomeOf(a Outcome, err error) int {
-	var r *wire.Refusal
+	var r *wire.RejectionError
 	switch {
 	case a.Lost != nil:
 		return lost

@@ -72,7 +72,7 @@ type Outcome struct {
 // noResults is the response to an empty array of operations.
 const noResults = `[]`
 
-// Apply runs the operations of one tenant atomically. The error is a *wire.Refusal.
+// Apply runs the operations of one tenant atomically. The error is a *wire.RejectionError.
 func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (Outcome, error) {
 	in, err := inspect(ops, s.cfg.KVLimits)
 	if err != nil {
@@ -121,7 +121,7 @@ func (s *Service) call(ctx context.Context, tenant uuid.UUID, ops json.RawMessag
 
 // refund returns the quota charge, unless the call may have committed.
 func (s *Service) refund(c *limits.Charge, err error) {
-	var r *wire.Refusal
+	var r *wire.RejectionError
 	if errors.As(err, &r) && failed(r) && sqlcall.Ambiguous(r.Cause) {
 		return
 	}
@@ -131,7 +131,7 @@ func (s *Service) refund(c *limits.Charge, err error) {
 // settle converts the store's response to an Outcome or an API error.
 func (s *Service) settle(d Demand, results json.RawMessage, err error) (Outcome, error) {
 	s.pool(d, err)
-	var lost *store.KVPrecondition
+	var lost *store.KVPreconditionError
 	switch {
 	case errors.As(err, &lost):
 		return Outcome{Lost: &KVLost{Known: lost.Known, Index: lost.Index, Reason: lost.Reason, Version: lost.Version, Value: lost.Value}}, nil

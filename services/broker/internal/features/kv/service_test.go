@@ -98,7 +98,7 @@ func apply(t *testing.T, s *kv.Service, op string) string {
 	if err == nil {
 		return ""
 	}
-	var r *wire.Refusal
+	var r *wire.RejectionError
 	require.ErrorAs(t, err, &r)
 	return r.Code + " " + r.Reason
 }
@@ -161,8 +161,8 @@ func TestChargeIsKeptOnlyWhereRowsMayHaveBeenWritten(t *testing.T) {
 	}{
 		"a success":                      {nil, true},
 		"no connection":                  {errExhausted, false},
-		"a rejection":                    {&store.KVRefused{Reason: "kv_bad_ttl"}, false},
-		"a failed precondition":          {&store.KVPrecondition{}, false},
+		"a rejection":                    {&store.KVRequestError{Reason: "kv_bad_ttl"}, false},
+		"a failed precondition":          {&store.KVPreconditionError{}, false},
 		"an error of the server":         {fmt.Errorf("apply: %w", &pgconn.PgError{Code: "40001"}), false},
 		"a statement that was cancelled": {fmt.Errorf("apply: %w", &pgconn.PgError{Code: "57014"}), false},
 		"a lost response":                {fmt.Errorf("apply: %w", io.ErrUnexpectedEOF), true},

@@ -48,7 +48,7 @@ func (m *metrics) read(err error) { m.reads[cmp.Or(outcomeOf(err), outcomeServed
 // outcomeOf returns "" for nil.
 func outcomeOf(err error) string {
 	var malformed *wire.Error
-	var full *wire.Refusal
+	var full *wire.RejectionError
 	switch {
 	case err == nil:
 		return ""

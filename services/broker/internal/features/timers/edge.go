@@ -55,7 +55,7 @@ type Prepared struct {
 }
 
 // Prepare validates a JSON array of operations and gives every schedule a message id. inTransaction
-// selects the name that error texts use for the array. A validation error is a *wire.Refusal.
+// selects the name that error texts use for the array. A validation error is a *wire.RejectionError.
 // Cancels and unknown operations are left for the procedure to validate.
 func (e *Edge) Prepare(tenant uuid.UUID, ops json.RawMessage, inTransaction bool) (Prepared, error) {
 	s := e.scans.Get().(*scan)
@@ -157,7 +157,7 @@ func (s *scan) noteSchedule() {
 }
 
 // Sealed returns Ops with the payloads for encrypting queues replaced by their envelopes. exact is
-// as for queues.Settings.Key. The error is a *wire.Refusal.
+// as for queues.Settings.Key. The error is a *wire.RejectionError.
 func (p *Prepared) Sealed(ctx context.Context, queues *queues.Settings, tenant uuid.UUID, exact bool) (json.RawMessage, error) {
 	var out []byte
 	done := 0

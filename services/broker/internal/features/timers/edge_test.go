@@ -47,7 +47,7 @@ func schedule(changes map[string]any) string {
 
 func requireRejected(t *testing.T, err error, code, reason, detail string) {
 	t.Helper()
-	var rejected *wire.Refusal
+	var rejected *wire.RejectionError
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, []any{code, reason}, []any{rejected.Code, rejected.Reason}, rejected.Detail)
 	require.Contains(t, rejected.Detail, detail)

@@ -38,8 +38,8 @@ const (
 )
 
 // badRequest returns the error for an invalid request.
-func badRequest(reason, format string, args ...any) *wire.Refusal {
-	return &wire.Refusal{Code: entry.CodeTimersBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
+func badRequest(reason, format string, args ...any) *wire.RejectionError {
+	return &wire.RejectionError{Code: entry.CodeTimersBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
 // Reasons for failures that the request did not cause.
@@ -58,8 +58,8 @@ const retryAfter = time.Second
 const procedurePrefix = "QTIMER"
 
 // rejectionOf converts an error of the store to an API error.
-func rejectionOf(err error) *wire.Refusal {
-	var rejected *store.TimersRefused
+func rejectionOf(err error) *wire.RejectionError {
+	var rejected *store.TimersRequestError
 	r := failure(err)
 	if errors.As(err, &rejected) {
 		r = rejectedFor(rejected)
@@ -68,15 +68,15 @@ func rejectionOf(err error) *wire.Refusal {
 	return r
 }
 
-func rejectedFor(r *store.TimersRefused) *wire.Refusal {
+func rejectedFor(r *store.TimersRequestError) *wire.RejectionError {
 	if strings.HasPrefix(r.Text, procedurePrefix) {
-		return &wire.Refusal{Code: entry.CodeTimersBadRequest, Reason: r.Text, Detail: r.Hint}
+		return &wire.RejectionError{Code: entry.CodeTimersBadRequest, Reason: r.Text, Detail: r.Hint}
 	}
 	return badRequest(ReasonPayloadNotBase64, "%s", r.Text) // the error comes from PostgreSQL's base64 decoder
 }
 
 // failure maps the errors that the request did not cause.
-func failure(err error) *wire.Refusal {
+func failure(err error) *wire.RejectionError {
 	text, fromServer := dbcall.ServerText(err)
 	_, noKey := sqlcall.MissingKey(err)
 	switch {
@@ -104,13 +104,13 @@ func failure(err error) *wire.Refusal {
 	return broken(CodeError, "", text)
 }
 
-func unavailable(reason, detail string) *wire.Refusal {
-	return &wire.Refusal{
+func unavailable(reason, detail string) *wire.RejectionError {
+	return &wire.RejectionError{
 		Code: limits.CodeTimersUnavailable, Reason: reason, Detail: detail, RetryAfter: retryAfter,
 	}
 }
 
 // broken returns an error that a retry will not fix.
-func broken(code, reason, detail string) *wire.Refusal {
-	return &wire.Refusal{Code: code, Reason: reason, Detail: detail}
+func broken(code, reason, detail string) *wire.RejectionError {
+	return &wire.RejectionError{Code: code, Reason: reason, Detail: detail}
 }

@@ -38,7 +38,7 @@ type Routes struct {
 	Store     *store.Store // for the lists across queues
 }
 
-// Timers stores messages for later delivery. Its errors are *wire.Refusal.
+// Timers stores messages for later delivery. Its errors are *wire.RejectionError.
 type Timers interface {
 	Apply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (json.RawMessage, error)
 	Cancel(ctx context.Context, tenant uuid.UUID, queue, key, txn string) (json.RawMessage, error)
@@ -87,7 +87,7 @@ const (
 
 // rejectTimers returns a timers_bad_request error.
 func rejectTimers(reason, format string, args ...any) error {
-	return &wire.Refusal{Code: entry.CodeTimersBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
+	return &wire.RejectionError{Code: entry.CodeTimersBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
 // applyTimers handles POST /api/v1/timers.
@@ -126,13 +126,13 @@ func timersBodyError(err error) error {
 	case errors.As(err, &bad):
 		return rejectTimers(ReasonBadBody, "%s", bad.Text)
 	case errors.Is(err, httpapi.ErrEncoding):
-		return &wire.Refusal{Code: entry.CodeTimersBadRequest, Reason: ReasonBadBody, Detail: err.Error(), Cause: err}
+		return &wire.RejectionError{Code: entry.CodeTimersBadRequest, Reason: ReasonBadBody, Detail: err.Error(), Cause: err}
 	case errors.Is(err, httpapi.ErrCutOff), errors.Is(err, httpapi.ErrFraming):
 		return rejectTimers(ReasonBadBody, "%v", err)
 	case errors.Is(err, limits.ErrTooLarge):
-		return &wire.Refusal{Code: wire.CodePayloadTooLarge, Reason: reasonBodyTooLarge, Detail: err.Error()}
+		return &wire.RejectionError{Code: wire.CodePayloadTooLarge, Reason: reasonBodyTooLarge, Detail: err.Error()}
 	case errors.Is(err, limits.ErrMemoryBusy):
-		return &wire.Refusal{Code: wire.CodeRateLimited, Reason: reasonBodies, Detail: err.Error(), RetryAfter: limits.RetryAfter}
+		return &wire.RejectionError{Code: wire.CodeRateLimited, Reason: reasonBodies, Detail: err.Error(), RetryAfter: limits.RetryAfter}
 	}
 	return err
 }

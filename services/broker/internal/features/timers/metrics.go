@@ -94,7 +94,7 @@ func (m *metrics) applied(ctx context.Context, kinds []Kind, statuses []string, 
 }
 
 // rejection counts a rejected call.
-func (m *metrics) rejection(ctx context.Context, r *wire.Refusal) {
+func (m *metrics) rejection(ctx context.Context, r *wire.RejectionError) {
 	label := r.Code
 	switch _, known := m.rejected[r.Reason]; {
 	case known:

@@ -142,7 +142,7 @@ func (s *scan) malformed(err error) error {
 }
 
 // reject returns an error that names the current operation.
-func (s *scan) reject(reason, format string, args ...any) *wire.Refusal {
+func (s *scan) reject(reason, format string, args ...any) *wire.RejectionError {
 	at := s.array + "[" + strconv.Itoa(len(s.kinds)) + "]"
 	r := badRequest(reason, format, args...)
 	r.Detail = at + ": " + r.Detail

@@ -29,7 +29,7 @@ const clockMargin = time.Second
 type Schedules struct{ *core.Core }
 
 // Put creates or replaces a schedule, and returns it as Get does. producerSub is the authenticated
-// caller, or "". Bad input is a *wire.Error, and an exceeded limit a *wire.Refusal.
+// caller, or "". Bad input is a *wire.Error, and an exceeded limit a *wire.RejectionError.
 func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queue, key string, in ScheduleRequest) (json.RawMessage, error) {
 	w, err := s.validate(in)
 	if err != nil {
@@ -39,7 +39,7 @@ func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queu
 
 	charge, err := s.Quotas.Timers(tenant, limits.TimersDemand{Schedules: 1})
 	var overQuota error
-	if r, ok := errors.AsType[*wire.Refusal](err); ok && r.Code == limits.CodeTimersQuota {
+	if r, ok := errors.AsType[*wire.RejectionError](err); ok && r.Code == limits.CodeTimersQuota {
 		// A tenant at its quota can still change and pause the schedules that it has.
 		overQuota = err
 		_, err = s.Quotas.Timers(tenant, limits.TimersDemand{Schedules: 1, ReplacesOnly: true})
@@ -69,7 +69,7 @@ type validated struct {
 
 func (s *Schedules) validate(in ScheduleRequest) (v validated, err error) {
 	if limit := min(s.Config.Timers.MaxPayloadBytes, produce.MaxStagedBytes); len(in.Payload) > limit {
-		return v, &wire.Refusal{Code: wire.CodePayloadTooLarge, Detail: fmt.Sprintf("the payload has %d bytes; %d are allowed", len(in.Payload), limit)}
+		return v, &wire.RejectionError{Code: wire.CodePayloadTooLarge, Detail: fmt.Sprintf("the payload has %d bytes; %d are allowed", len(in.Payload), limit)}
 	}
 	v.Schedule = store.Schedule{Partition: in.Partition, EveryMs: int64(in.EveryMs), Paused: in.Paused, Payload: in.Payload, Headers: in.Headers}
 	if in.Cron == "" {

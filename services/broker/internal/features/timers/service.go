@@ -50,7 +50,7 @@ type Deps struct {
 	Meter     metric.Meter
 }
 
-// Service handles the timer routes. It returns a *wire.Refusal on failure, or the context's error
+// Service handles the timer routes. It returns a *wire.RejectionError on failure, or the context's error
 // if the client of a read has disconnected. It is safe for concurrent use.
 type Service struct {
 	Deps
@@ -76,7 +76,7 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, producerSub strin
 		return nil, s.reject(ctx, err)
 	}
 	out, err := s.apply(context.WithoutCancel(ctx), tenant, producerSub, &p)
-	var rejected *wire.Refusal
+	var rejected *wire.RejectionError
 	if err != nil && (!sqlcall.Ambiguous(err) || errors.As(err, &rejected) && rejected.Code == entry.CodeTimersBadRequest) {
 		charge.Refund()
 	}
@@ -168,7 +168,7 @@ func (s *Service) Count(ctx context.Context, tenant uuid.UUID, queue, prefix str
 
 // reject converts err to an API error and counts it.
 func (s *Service) reject(ctx context.Context, err error) error {
-	var r *wire.Refusal
+	var r *wire.RejectionError
 	switch {
 	case err == nil:
 		return nil

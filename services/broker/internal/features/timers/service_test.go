@@ -200,7 +200,7 @@ func TestSwitchRejectsOnlySchedules(t *testing.T) {
 		"[" + schedule(nil) + "]":                  false,
 		"[" + cancelOp + "," + schedule(nil) + "]": true,
 	} {
-		var rejected *wire.Refusal
+		var rejected *wire.RejectionError
 		require.ErrorAs(t, b.rejection(b.Service, ops), &rejected)
 		require.Equal(t, []any{limits.CodeTimersDisabled}, []any{rejected.Code})
 		require.Positive(t, rejected.RetryAfter)
@@ -232,7 +232,7 @@ func TestQuotaCountsScheduledTimers(t *testing.T) {
 
 	// The procedure rejects each of these, so their charges are refunded.
 	for range 4 {
-		var rejected *wire.Refusal
+		var rejected *wire.RejectionError
 		require.ErrorAs(t, b.rejection(b.Service, "["+schedule(nil)+","+schedule(nil)+"]"), &rejected)
 		require.Equal(t, "QTIMER operation 1: an earlier one names the same queue and timerKey", rejected.Reason)
 	}
@@ -260,7 +260,7 @@ func TestProcedureErrorBecomesTheReason(t *testing.T) {
 		err := b.rejection(b.Service, ops)
 		requireRejected(t, err, entry.CodeTimersBadRequest, reason, "")
 	}
-	var rejected *wire.Refusal
+	var rejected *wire.RejectionError
 	require.ErrorAs(t, b.rejection(b.Service, `[{}]`), &rejected)
 	require.Contains(t, rejected.Detail, "A schedule is ", "the hint describes a valid schedule")
 }
@@ -333,14 +333,14 @@ func TestFailuresHaveTheirCodes(t *testing.T) {
 		{state("58030"), "timers_unavailable", "said 58030"},
 		{state("42883"), "timers_misconfigured", ""},
 		{state("XX000"), "timers_error", ""},
-		{&store.TimersRefused{Text: "invalid base64 end sequence"}, "timers_bad_request", "timers_payload_not_base64"},
+		{&store.TimersRequestError{Text: "invalid base64 end sequence"}, "timers_bad_request", "timers_payload_not_base64"},
 	} {
 		s := b.over(&broken{err: c.err})
 		want := []any{c.code, c.reason}
 		_, peeked := s.Peek(t.Context(), tenant, "q", "k")
 		_, cancelled := s.Cancel(t.Context(), tenant, "q", "k", "")
 		for _, err := range []error{b.rejection(s, `[`+schedule(nil)+`]`), peeked, cancelled} {
-			var rejected *wire.Refusal
+			var rejected *wire.RejectionError
 			require.ErrorAs(t, err, &rejected)
 			require.Equal(t, want, []any{rejected.Code, rejected.Reason})
 			require.Equal(t, c.code == "timers_unavailable", rejected.RetryAfter == time.Second)

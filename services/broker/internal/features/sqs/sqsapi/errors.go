@@ -113,7 +113,7 @@ func (x *exchange) classify(err error) (sqs.Code, string) {
 	var (
 		rejected  *sqs.Error
 		forbidden *entry.ForbiddenError
-		refusal   *wire.Refusal
+		refusal   *wire.RejectionError
 		malformed *wire.Error
 	)
 	noKey, lacksKey := sqlcall.MissingKey(err)

@@ -49,7 +49,7 @@ func TestErrorsOfTheBroker(t *testing.T) {
 		{limits.ErrOverloaded, slowDown, unavailable},
 		{limits.ErrMemoryBusy, slowDown, unavailable},
 		{limits.ErrResponses, slowDown, unavailable},
-		{&wire.Refusal{Code: queues.CodeQueueFull}, slowDown, slowDown},
+		{&wire.RejectionError{Code: queues.CodeQueueFull}, slowDown, slowDown},
 		{errors.Join(limits.ErrOverloaded, pgdb.ErrPool), unavailable, unavailable},
 		{entry.ErrNotConnected, unavailable, unavailable},
 		{dbcall.Failed("receive", context.DeadlineExceeded), unavailable, unavailable},
