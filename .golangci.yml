@@ -223,10 +223,11 @@ linters:
             - "!**/services/internal/pglocal/**"
             - "!**/services/internal/boot/store.go"
             - "!**/services/**/store.go"
+            - "!**/services/**/store_*.go"
             - "!**/services/tests/**"
             - "!$test"
           deny:
-            - {pkg: github.com/jackc/pgx, desc: "pgx stays in pgdb, schema, sqlcall, store, the test servers and the store.go of a feature"}
+            - {pkg: github.com/jackc/pgx, desc: "pgx stays in pgdb, schema, sqlcall, store, the test servers and the store.go and store_*.go of a feature"}
         gossip:
           list-mode: lax
           files: ["!**/services/internal/hints/**"]

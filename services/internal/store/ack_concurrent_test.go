@@ -76,7 +76,7 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 				case 1:
 					_, err = b.ackByHash(t.Context(), pids[r%partitions], "g0", "", hashes(1), nil)
 				default:
-					_, err = b.store.PushMulti(t.Context(), []store.PushSegment{fresh("q2", "p4", 1), fresh("q", "p0", 1), fresh("q2", "p3", 1)})
+					_, err = b.store.PushBundle(t.Context(), []store.PushSegment{fresh("q2", "p4", 1), fresh("q", "p0", 1), fresh("q2", "p3", 1)}, store.WaitForLocks)
 				}
 				if err != nil {
 					return err
@@ -106,7 +106,7 @@ func TestAcksRacePops(t *testing.T) {
 	var group errgroup.Group
 	group.Go(func() error {
 		for id := uint64(1); id < uint64(messages); id++ {
-			if _, err := b.store.PushMulti(t.Context(), []store.PushSegment{segment("q", "p", id)}); err != nil {
+			if _, err := b.store.PushBundle(t.Context(), []store.PushSegment{segment("q", "p", id)}, store.WaitForLocks); err != nil {
 				return err
 			}
 		}

@@ -99,7 +99,7 @@ func (s *Store) DLQShared(ctx context.Context, letters []DeadLetter) ([]DLQOutco
 		pids[i], ids[i], offsets[i], groups[i], workers[i], txns[i] = d.PartitionID, d.MessageID, d.Offset, d.Group, d.Worker, d.TransactionID
 		keys[i], causes[i], headers[i] = d.KeyID, string(d.Cause), string(d.Headers)
 		if !d.Gone {
-			payloads[i] = string((&TimerLetter{Payload: d.Payload}).snapshot())
+			payloads[i] = string(Snapshot(d.Payload))
 		}
 	}
 	for {

@@ -222,9 +222,7 @@ func TestClockSetBackStopsNoReportOrPurge(t *testing.T) {
 	require.Len(t, object(t, list)["messages"], 1)
 
 	b.exec(`INSERT INTO queen.system_state (key, value) VALUES ('stats_refresh', '{"elapsedMs": 86400000}')`)
-	turn, _, err := b.store.RefreshStats(t.Context(), time.Hour)
-	require.NoError(t, err)
-	require.Equal(t, store.StatsDone, turn.State, "the jump fell into the last run")
+	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_stats_clock_v1('stats_refresh', 3600000) WHERE r_wait > 0`), "the jump fell into the last run")
 
 	b.exec(`INSERT INTO queen.kv_usage (tenant_id, computed_at) VALUES ($1, now() + interval '1 day')`, tenant)
 	require.Equal(t, 1, b.repairTimes(time.Time{}))

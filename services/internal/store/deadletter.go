@@ -85,7 +85,7 @@ func rejectedByJSONB(err error) bool {
 	return errors.As(err, &pg) && (strings.HasPrefix(pg.Code, "22") || strings.HasPrefix(pg.Code, "54"))
 }
 
-// storable replaces invalid UTF-8 and removes NUL bytes, which a text column rejects.
-func storable(text string) string {
+// Storable replaces invalid UTF-8 and removes NUL bytes, which a text column rejects.
+func Storable(text string) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(text, "\uFFFD"), "\x00", "")
 }

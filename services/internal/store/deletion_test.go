@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // queueRows gives, for each table that a deletion must empty, the insert of one row. p is a partition and
@@ -170,8 +171,8 @@ func TestNoPushCommitsIntoADeletedQueue(t *testing.T) {
 				})
 				require.NoError(t, calls.Wait())
 
-				during(`SELECT queen.delete_queue_v1('q')`, func() error { return failure(b.store.PushMulti(t.Context(), bundle)) })
-				require.True(t, aborted(calls.Wait()))
+				during(`SELECT queen.delete_queue_v1('q')`, func() error { return failure(b.store.PushBundle(t.Context(), bundle, store.WaitForLocks)) })
+				require.True(t, sqltest.Aborted(calls.Wait()))
 				require.Zero(t, b.push(bundle...)[0].BaseOffset, "the retry creates the queue again")
 			})
 		}

@@ -47,7 +47,7 @@ type EphemeralPosition struct {
 // EphemeralDeclarations returns up to limit declarations of all tenants, and the position at which
 // the next page starts (eph_config_page_v1).
 func (s *Store) EphemeralDeclarations(ctx context.Context, after EphemeralPosition, limit int) (page []EphemeralDeclaration, next EphemeralPosition, err error) {
-	err = document(ctx, sqlcall.ForAll(s.db), "read ephemeral queues", &page, `SELECT queen.eph_config_page_v1($1, $2, $3)`, after.tenant, after.queue, limit)
+	err = sqlcall.ForAll(s.db).Decode(ctx, "read ephemeral queues", &page, `SELECT queen.eph_config_page_v1($1, $2, $3)`, after.tenant, after.queue, limit)
 	if len(page) == 0 {
 		return nil, after, err
 	}
@@ -66,6 +66,6 @@ type EphemeralQuota struct {
 
 // EphemeralQuotas reads the grants of up to tenants tenants (eph_quota_list_v1).
 func (s *Store) EphemeralQuotas(ctx context.Context, tenants int) (quotas []EphemeralQuota, err error) {
-	err = document(ctx, sqlcall.ForAll(s.db), "read ephemeral quotas", &quotas, `SELECT queen.eph_quota_list_v1($1)`, tenants)
+	err = sqlcall.ForAll(s.db).Decode(ctx, "read ephemeral quotas", &quotas, `SELECT queen.eph_quota_list_v1($1)`, tenants)
 	return quotas, err
 }

@@ -166,12 +166,12 @@ func TestErasureStepsAreBoundedInRowsAndBytes(t *testing.T) {
 
 func TestErasureWaitsForARefreshThatStillSawTheTenant(t *testing.T) {
 	t.Parallel()
-	b, tenant := setupRetention(t), uuid.New()
+	b, tenant := setup(t), uuid.New()
 	b.queued(segmentOfTenant(tenant, "q", "p"))
 	b.exec(`SELECT queen.log_refresh_all_stats_v1(); DELETE FROM queen.stats WHERE stat_type IN ('namespace', 'task');
 		DELETE FROM queen.tenant_stats; DELETE FROM queen.backlog_samples`)
 	b.beginErasure(tenant)
-	b.inTx(func(ctx context.Context, tx pgx.Tx) {
+	b.shared().InTx(func(ctx context.Context, tx pgx.Tx) {
 		_, err := tx.Exec(ctx, `SELECT queen.log_stats_finish_v1(0, 0)`)
 		for rows := int64(1); err == nil && rows > 0; {
 			rows, err = b.store.ErasureStep(ctx, tenant, 100)

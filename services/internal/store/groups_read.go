@@ -119,8 +119,3 @@ func (s *Store) RecordPolls(ctx context.Context, polls []Poll) error {
 		values(polls, func(p Poll) time.Duration { return p.Age }),
 	})
 }
-
-// PurgePolls deletes the times of old polls (consumer_polls_purge_v1).
-func (s *Store) PurgePolls(ctx context.Context) error {
-	return sqlcall.ForAll(s.db).Row(ctx, "purge polls", `SELECT FROM queen.consumer_polls_purge_v1()`, nil)
-}

@@ -22,7 +22,7 @@ const exactLag = `SELECT q.name AS queue, p.id, p.name AS partition, c.consumer_
 func TestGroupLagIsExact(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.insertRandomPartitions(6, 150)
+	b.shared().InsertRandomPartitions(6, 150)
 	tenant := "'" + store.DefaultTenant().String() + "'"
 	// Each comparison is one statement, so that both sides see the same now().
 	require.Zero(t, b.count(`WITH exact AS (SELECT queue, consumer_group, count(*) AS n, count(*) FILTER (WHERE lag > 0) AS lagging, sum(lag) AS lag,

@@ -13,6 +13,7 @@ import (
 
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 var (
@@ -418,7 +419,7 @@ func TestGroupChangesUnderConcurrentTraffic(t *testing.T) {
 	const partitions = 24
 	push := func() error {
 		for i := range partitions {
-			if _, err := b.store.PushMulti(t.Context(), []store.PushSegment{fresh("q", fmt.Sprint(i), 2)}); err != nil {
+			if _, err := b.store.PushBundle(t.Context(), []store.PushSegment{fresh("q", fmt.Sprint(i), 2)}, store.WaitForLocks); err != nil {
 				return err
 			}
 		}
@@ -478,7 +479,7 @@ func TestGroupChangesUnderConcurrentTraffic(t *testing.T) {
 	for n, job := range work {
 		wg.Go(func() {
 			for i := range longtest.Pick(10, 40) {
-				if err := job(i); err != nil && !aborted(err) {
+				if err := job(i); err != nil && !sqltest.Aborted(err) {
 					t.Errorf("job %d: %v", n, err)
 				}
 			}

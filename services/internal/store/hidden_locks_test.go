@@ -65,7 +65,7 @@ func TestDeletionWaitsForATransactionThatWritesAPartitionTwice(t *testing.T) {
 	t.Parallel()
 	for name, write := range map[string]func(context.Context, *store.Store) error{
 		"bundle": func(ctx context.Context, s *store.Store) error {
-			_, err := s.PushMulti(ctx, []store.PushSegment{segment("q", "p", 2), segment("q", "p", 3)})
+			_, err := s.PushBundle(ctx, []store.PushSegment{segment("q", "p", 2), segment("q", "p", 3)}, store.WaitForLocks)
 			return err
 		},
 		"transaction": func(ctx context.Context, s *store.Store) error {
@@ -148,7 +148,7 @@ func TestARefreshDoesNotWaitForTheDeletionOfAQueueJustConfigured(t *testing.T) {
 	b.hold(`SELECT FROM queen.queues FOR UPDATE`)
 	release()
 	require.NoError(t, group.Wait())
-	require.Empty(t, b.keys("queue"))
+	require.Zero(t, b.count(`SELECT count(*) FROM queen.stats WHERE stat_type = 'queue'`))
 }
 
 // A subscription change may hold the group's records for other queues while it waits for this one.

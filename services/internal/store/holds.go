@@ -11,13 +11,6 @@ import (
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
-const (
-	// pauseGrace is how long a pause is kept after its end, so that every broker sees it end.
-	pauseGrace = 10 * time.Minute
-	// pausePurgeRows is the number of pauses that one transaction deletes.
-	pausePurgeRows = 5000
-)
-
 // Scope names a consumer group in a queue and, unless Partition is empty, in one of its partitions.
 type Scope struct {
 	Tenant                  uuid.UUID
@@ -48,17 +41,6 @@ func (s *Store) ResumePartition(ctx context.Context, at Scope) (json.RawMessage,
 func (s *Store) ResumeStep(ctx context.Context, at Scope, step GroupStep) (GroupStep, error) {
 	return groupStep(ctx, sqlcall.For(s.db, at.Tenant), "resume", `SELECT r_after, r_done, r_answer FROM queen.log_resume_step_v1($1, $2, $3, $4, $5, $6)`,
 		at.Group, at.Queue, at.Tenant, step.after, GroupStepLanes, step.done)
-}
-
-// PurgePauses deletes the pauses of all tenants that have ended (log_purge_pauses_v1).
-func (s *Store) PurgePauses(ctx context.Context) error {
-	for deleted := pausePurgeRows; deleted == pausePurgeRows; {
-		err := sqlcall.ForAll(s.db).Row(ctx, "purge pauses", `SELECT queen.log_purge_pauses_v1($1, $2)`, []any{pauseGrace, pausePurgeRows}, &deleted)
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // StuckFilter selects a page of held partitions. Empty strings do not filter.

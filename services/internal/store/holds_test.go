@@ -35,7 +35,7 @@ func TestAQueueWithAPauseAlwaysHasItsFlag(t *testing.T) {
 			for range longtest.Pick(30, 1000) {
 				_, err := b.store.Pause(t.Context(), at, time.Time{})
 				assert.NoError(t, err)
-				assert.NoError(t, b.store.PurgePauses(t.Context()))
+				assert.NoError(t, b.try(purgePauses))
 				assert.NoError(t, b.try(`SELECT 1 / has_pauses::INT FROM queen.queues WHERE name = 'q'`), "the flag is set")
 				_, err = b.store.ResumePartition(t.Context(), at)
 				assert.NoError(t, err)
@@ -43,26 +43,7 @@ func TestAQueueWithAPauseAlwaysHasItsFlag(t *testing.T) {
 		})
 	}
 	groups.Wait()
-	require.NoError(t, b.store.PurgePauses(t.Context()))
-	require.False(t, b.hasPauses())
-}
-
-func TestPausesAreDeletedTenMinutesAfterTheirEnd(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.queued(segment("q", "p", 1))
-	for group, until := range map[string]time.Time{"old": time.Now().Add(-11 * time.Minute), "recent": time.Now().Add(-9 * time.Minute), "open": {}} {
-		_, err := b.store.Pause(t.Context(), scopeOf(group, ""), until)
-		require.NoError(t, err)
-	}
-	require.NoError(t, b.store.PurgePauses(t.Context()))
-	var left string
-	b.one([]any{&left}, `SELECT string_agg(consumer_group, ' ' ORDER BY consumer_group) FROM queen.log_pauses`)
-	require.Equal(t, "open recent", left)
-	require.True(t, b.hasPauses())
-
-	b.exec(`UPDATE queen.log_pauses SET paused_until = now() - interval '1 hour'`)
-	require.NoError(t, b.store.PurgePauses(t.Context()))
+	require.NoError(t, b.try(purgePauses))
 	require.False(t, b.hasPauses())
 }
 
@@ -96,3 +77,6 @@ func TestManyHaltedPartitionsAreListedAndResumedInSteps(t *testing.T) {
 	require.Zero(t, b.count(`SELECT count(halted_offset) FROM queen.log_consumers`))
 	require.False(t, b.hasPauses())
 }
+
+// purgePauses is what a maintainer runs every minute.
+const purgePauses = `SELECT queen.log_purge_pauses_v1('10 minutes', 5000)::text`

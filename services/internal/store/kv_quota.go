@@ -29,7 +29,7 @@ type KVQuota struct {
 // a quota come first, then those closest to a limit.
 func (s *Store) KVQuotas(ctx context.Context, tenants int) ([]KVQuota, error) {
 	var quotas []KVQuota
-	err := document(ctx, sqlcall.ForAll(s.db), "read quotas", &quotas, `SELECT queen.kv_quota_refresh_v1($1)`, tenants)
+	err := sqlcall.ForAll(s.db).Decode(ctx, "read quotas", &quotas, `SELECT queen.kv_quota_refresh_v1($1)`, tenants)
 	return quotas, err
 }
 

@@ -566,7 +566,23 @@ func TestKVShards(t *testing.T) {
 	b := setup(t)
 	b.kv(put("a", `"value":1,"forever":true`), put("b", `"value":1,"forever":true`))
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.kv WHERE shard <> hashtextextended(key, 0) & 63`))
-	require.Len(t, store.Shards(0), store.SweepShards)
-	require.Equal(t, []int16{63, 0, 1}, store.Shards(-1)[:3])
-	require.Equal(t, []int16{5, 6}, store.Shards(69)[:2])
+}
+
+// Names are compared and ordered bytewise, regardless of the database's collation.
+func TestKVNamesAreCollatedByBytes(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	var columns string
+	b.one([]any{&columns}, `SELECT string_agg(a.attname, ' ' ORDER BY a.attname) FROM pg_attribute AS a JOIN pg_collation AS c ON c.oid = a.attcollation
+		WHERE a.attrelid IN ('queen.kv'::regclass, 'queen.log_timers'::regclass) AND c.collname = 'C'`)
+	require.Equal(t, "key namespace queue timer_key", columns)
+}
+
+func TestPublicHasNoPrivilegeOnKeysOrTimers(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	for _, table := range []string{"kv", "kv_quota", "kv_usage", "log_timers"} {
+		require.Zero(t, b.count(`SELECT count(*) WHERE has_table_privilege('public', $1, 'SELECT, INSERT, UPDATE, DELETE')`, "queen."+table), table)
+	}
+	require.Zero(t, b.count(`SELECT count(*) WHERE has_sequence_privilege('public', 'queen.kv_version_seq', 'USAGE, SELECT')`))
 }

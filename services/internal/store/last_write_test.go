@@ -160,13 +160,11 @@ func TestChangedPartitionsAreOrderedByTheirExactTimes(t *testing.T) {
 
 func TestTheRecordOfPushesIsPurgedAfterAMinute(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setup(t)
 	for _, age := range []time.Duration{-time.Hour, 0, 30 * time.Second, 61 * time.Second} {
 		b.exec(`INSERT INTO queen.log_writes VALUES (now() - $1::interval, '{}', '{}', '{}')`, age)
 	}
-	deleted, err := b.m.PurgeMetrics(t.Context(), *ago(day), 10)
-	require.NoError(t, err)
-	require.EqualValues(t, 2, deleted)
+	require.EqualValues(t, 2, b.count(`SELECT queen.metrics_purge_v1(now() - interval '1 day', 10) + queen.system_metrics_purge_v1(now() - interval '1 day', 10)`))
 	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.log_writes WHERE written_at BETWEEN now() - interval '1 minute' AND now()`))
 }
 

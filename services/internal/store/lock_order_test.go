@@ -21,6 +21,7 @@ import (
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // randomPauses installs triggers that pause statements at random between two row writes, so that
@@ -81,7 +82,7 @@ func unexpected(err error) error {
 	var rejected *store.TxRefused
 	var pg *pgconn.PgError
 	switch {
-	case aborted(err), errors.As(err, &rejected) && rejected.Reason == store.TxReasonAckRejected:
+	case sqltest.Aborted(err), errors.As(err, &rejected) && rejected.Reason == store.TxReasonAckRejected:
 		return nil
 	case errors.As(err, &pg):
 		return fmt.Errorf("%w\n%s\n%s", err, pg.Detail, pg.Where)
@@ -150,7 +151,7 @@ func (s *swarm) kinds() map[string]func(context.Context) error {
 			case 3:
 				return errors.Join(failure(s.store.BeginSkip(ctx, at, nil)), s.store.EndSkip(ctx, at))
 			}
-			return s.store.PurgePauses(ctx)
+			return s.try(purgePauses)
 		},
 		"subscribe": func(ctx context.Context) error {
 			return failure(s.store.Subscribe(ctx, tenant, s.group(), time.Unix(rand.Int64N(1000), 0)))
@@ -277,22 +278,14 @@ func (s *swarm) timers(ctx context.Context) error {
 			return err
 		}
 	}
-	claimed, err := s.store.TimersClaim(ctx, store.TimerClaim{Shards: store.Shards(0), Lease: time.Millisecond, Rows: 5})
+	claimed, err := s.claimTimers(ctx, time.Millisecond, 5)
 	if err != nil || len(claimed) == 0 {
 		return err
 	}
 	if rand.IntN(2) == 0 {
-		return failure(s.store.TimersFire(ctx, bundled(claimed)))
+		return failure(s.fireTimers(ctx, claimed))
 	}
-	if _, err := s.store.TimersFail(ctx, heldOf(claimed), store.TimerFailure{MaxAttempts: 1}); err != nil {
-		return err
-	}
-	letters := make([]store.TimerLetter, len(claimed))
-	for i, c := range claimed {
-		letters[i] = store.TimerLetter{TimerKey: c.TimerKey, Payload: c.Payload}
-	}
-	_, _, err = s.store.TimersDeadLetter(ctx, letters, 1)
-	return err
+	return s.deadLetterTimers(ctx, claimed)
 }
 
 // purge leaves leases and dead letters behind, and then purges a queue or one of its partitions.
@@ -353,55 +346,51 @@ func (s *swarm) deadLetters(ctx context.Context) error {
 
 // retention runs every kind of retention step, with all data expired.
 func (s *swarm) retention(ctx context.Context) error {
-	var partitions, many []uuid.UUID
+	var partitions []uuid.UUID
+	var many string // an array
 	var queue uuid.UUID
 	if err := s.db.Do(ctx, "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, `SELECT ARRAY(SELECT id FROM queen.log_partitions ORDER BY random() LIMIT 2), q.id,
-			ARRAY(SELECT id FROM queen.log_partitions WHERE queue_id = q.id ORDER BY random() LIMIT 4)
+			ARRAY(SELECT id FROM queen.log_partitions WHERE queue_id = q.id ORDER BY random() LIMIT 4)::text
 			FROM (SELECT COALESCE((SELECT id FROM queen.queues ORDER BY random() LIMIT 1), gen_random_uuid()) AS id) AS q`).Scan(&partitions, &queue, &many)
 	}); err != nil {
 		return err
 	}
-	m, err := s.store.Maintenance(ctx)
-	if err != nil {
-		return err
-	}
-	defer m.Close(ctx)
-	now := time.Now()
+	var steps []string
 	for _, partition := range partitions {
-		if rand.IntN(2) == 0 {
-			_, err = m.RetentionStep(ctx, partition, &now, nil, 100)
-		} else {
-			_, err = m.EvictStep(ctx, partition, now, 100)
-		}
-		if err != nil {
+		steps = append(steps,
+			fmt.Sprintf(oneOf(`log_retention_step_v1('%s', now(), NULL, 100)`, `log_evict_max_wait_step_v1('%s', now(), 100)`), partition),
+			fmt.Sprintf(`log_txns_purge_step_v1('%s', now(), 100)`, partition))
+	}
+	steps = append(steps,
+		fmt.Sprintf(`log_retention_shared_step_v1('%s', '%s', %s)`, queue, many, oneOf(`NULL, now(), 100, NULL`, `now(), NULL, 100, 'max_wait_time_eviction'`)),
+		fmt.Sprintf(`log_txns_shared_step_v1('%s', now(), 100)`, many),
+		fmt.Sprintf(`log_partition_cleanup_step_v1(now(), 10, '-infinity', '%s')`, uuid.Nil),
+		fmt.Sprintf(`log_watermark_walk_step_v1('%s', 100, TRUE)`, uuid.Nil))
+	for _, step := range steps {
+		if err := s.scan(ctx, `SELECT FROM queen.`+step, nil); err != nil {
 			return err
 		}
-		if _, err := m.TxnsStep(ctx, partition, now, 100); err != nil {
-			return err
-		}
 	}
-	if rand.IntN(2) == 0 {
-		_, err = m.SharedRetentionStep(ctx, queue, many, nil, &now, 100)
-	} else {
-		_, err = m.SharedEvictStep(ctx, queue, many, now, 100)
-	}
-	if err != nil {
-		return err
-	}
-	if _, err := m.SharedTxnsStep(ctx, many, now, 100); err != nil {
-		return err
-	}
-	if _, err := m.CleanupStep(ctx, now, store.LaneKey{}, 10); err != nil {
-		return err
-	}
-	return failure(m.WalkStep(ctx, uuid.Nil, 100, true))
+	return nil
 }
 
+// refresh refreshes the statistics as an operator does, or as a maintainer does, with several writes in one transaction.
 func (s *swarm) refresh(ctx context.Context) error {
 	if rand.IntN(3) > 0 {
-		return failure(s.store.RefreshStatsNow(ctx))
+		return s.scan(ctx, `SELECT FROM queen.log_refresh_all_stats_v1()`, nil)
 	}
-	_, _, err := s.store.RefreshStatsPaged(ctx, 0, 3, 2)
-	return err
+	return s.db.Do(ctx, "test", func(ctx context.Context, conn *pgx.Conn) error {
+		return failure(conn.Exec(ctx, `DO $$ DECLARE ids UUID[]; zeros BIGINT[]; BEGIN
+			IF NOT queen.log_stats_lock_v1() THEN RETURN; END IF;
+			FOR ids IN SELECT array_agg(id ORDER BY id) FROM unnest(queen.log_stats_queues_v1()) WITH ORDINALITY AS u (id, n)
+				GROUP BY (n - 1) / 2 ORDER BY (n - 1) / 2
+			LOOP
+				zeros := array_fill(0, ARRAY[cardinality(ids)]);
+				PERFORM queen.log_stats_write_v1(ids, zeros, zeros, zeros, zeros, zeros, array_fill(now(), ARRAY[cardinality(ids)]));
+			END LOOP;
+			PERFORM queen.log_stats_finish_v1(0, 0);
+			PERFORM queen.log_stats_began_v1('stats_refresh');
+		END $$`))
+	})
 }

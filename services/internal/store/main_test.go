@@ -18,6 +18,7 @@ import (
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 func TestMain(m *testing.M) {
@@ -70,7 +71,7 @@ func (b *bench) count(sql string, args ...any) (n int64) {
 // push pushes segments in one call, which must succeed.
 func (b *bench) push(segs ...store.PushSegment) []store.PushVerdict {
 	b.t.Helper()
-	results, err := b.store.PushMulti(b.t.Context(), segs)
+	results, err := b.store.PushBundle(b.t.Context(), segs, store.WaitForLocks)
 	require.NoError(b.t, err)
 	require.Len(b.t, results, len(segs))
 	return results
@@ -130,3 +131,10 @@ func fresh(queue, partition string, n int) store.PushSegment {
 	_, _ = rand.Read(s.Hashes) // never fails
 	return s
 }
+
+// shared returns the bench with the helpers that other packages use too.
+func (b *bench) shared() *sqltest.Bench { return sqltest.On(b.t, b.db) }
+
+func (b *bench) inside(statement string, fn func()) { b.shared().Inside(statement, fn) }
+
+func (b *bench) whileRunning(statement string, fn func()) { b.shared().WhileRunning(statement, fn) }

@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"time"
 
@@ -134,19 +133,4 @@ func (s *Store) FlushMetrics(ctx context.Context, f *MetricsFlush) (queues int, 
 func (s *Store) FoldPartitionEvents(ctx context.Context, rows int) (taken int, err error) {
 	err = sqlcall.ForAll(s.db).Row(ctx, "fold partition events", `SELECT queen.metrics_fold_partitions_v1($1)`, []any{rows}, &taken)
 	return taken, err
-}
-
-// PurgeMetrics deletes metrics recorded before cutoff, at most rows per table, and returns the
-// number deleted. It calls metrics_purge_v1 and system_metrics_purge_v1 in separate transactions,
-// and runs the second even if the first fails.
-func (m *MaintenanceSession) PurgeMetrics(ctx context.Context, cutoff time.Time, rows int) (deleted int64, err error) {
-	for _, purge := range []struct{ name, call string }{
-		{"purge metrics", `SELECT queen.metrics_purge_v1($1, $2)`},
-		{"purge system metrics", `SELECT queen.system_metrics_purge_v1($1, $2)`},
-	} {
-		var n int64
-		err = errors.Join(err, m.write(ctx, purge.name, purge.call, []any{cutoff, rows}, &n))
-		deleted += n
-	}
-	return deleted, err
 }

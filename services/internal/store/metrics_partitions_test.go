@@ -63,14 +63,11 @@ func TestDeletedPartitionsAreCounted(t *testing.T) {
 
 func TestCleanedUpPartitionsAreCounted(t *testing.T) {
 	t.Parallel()
-	k := setupRetention(t)
-	b := &metricsBench{bench: k.bench}
+	b := &metricsBench{bench: setup(t)}
 	b.queued(fresh("a", "busy", 1))
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, created_at, last_write_at)
 		SELECT q.id, n, now() - interval '9 days', now() - interval '9 days' FROM queen.queues AS q, unnest(ARRAY['x', 'y', 'z']) AS n`)
-	got, err := k.m.CleanupStep(t.Context(), time.Now().Add(-8*24*time.Hour), store.LaneKey{}, 10)
-	require.NoError(t, err)
-	require.Equal(t, int64(3), got.Deleted)
+	require.Equal(t, int64(3), b.count(`SELECT (queen.log_partition_cleanup_step_v1(now() - interval '8 days', 10) ->> 'deleted')::int`))
 	b.fold()
 	require.Equal(t, minute{Created: 4, Gone: 3, AvgLag: -1, MaxLag: -1, Partitions: -1}, b.minute("a"))
 }

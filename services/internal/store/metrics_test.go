@@ -14,6 +14,7 @@ import (
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // metricsBench is a bench with one partition of each of two queues.
@@ -208,7 +209,7 @@ func TestARepeatedFlushIsWrittenOnce(t *testing.T) {
 		g.Go(func() error {
 			for {
 				_, err := b.store.FlushMetrics(t.Context(), f)
-				if !aborted(err) {
+				if !sqltest.Aborted(err) {
 					return err
 				}
 			}
@@ -255,7 +256,7 @@ func TestTheTotalsOutliveTheRowsOfTheReplicas(t *testing.T) {
 // Two replicas flush the same queues in opposite orders while queues are being deleted.
 func TestFlushesAndDeletionsDoNotDeadlock(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setup(t)
 	const queues, rounds = 12, 15
 	var rows []store.QueueMetrics
 	for i := range queues {
@@ -289,7 +290,7 @@ func TestFlushesAndDeletionsDoNotDeadlock(t *testing.T) {
 			if _, err := b.store.DeleteQueue(t.Context(), store.DefaultTenant(), q); err != nil {
 				return err
 			}
-			if _, err := b.store.PushMulti(t.Context(), []store.PushSegment{fresh(q, "p", 1)}); err != nil {
+			if _, err := b.store.PushBundle(t.Context(), []store.PushSegment{fresh(q, "p", 1)}, store.WaitForLocks); err != nil {
 				return err
 			}
 		}
@@ -297,8 +298,10 @@ func TestFlushesAndDeletionsDoNotDeadlock(t *testing.T) {
 	})
 	g.Go(func() error {
 		for range rounds {
-			if _, err := b.m.PurgeMetrics(t.Context(), time.Now().Add(time.Hour), 5); err != nil {
-				return err
+			for _, purge := range []string{"metrics_purge_v1", "system_metrics_purge_v1"} {
+				if err := b.scan(t.Context(), `SELECT FROM queen.`+purge+`(now() + interval '1 hour', 5)`, nil); err != nil {
+					return err
+				}
 			}
 		}
 		return nil
@@ -323,29 +326,9 @@ func TestThePurgeFindsOldRowsByAnIndex(t *testing.T) {
 	}
 }
 
-// The two purge statements commit independently, whichever of them fails.
-func TestPurgeStatementsFailIndependently(t *testing.T) {
-	t.Parallel()
-	for broken, kept := range map[string]string{"retention_history": "system_metrics", "system_metrics": "retention_history"} {
-		t.Run(broken, func(t *testing.T) {
-			t.Parallel()
-			b := setupRetention(t)
-			b.exec(`INSERT INTO queen.retention_history (retention_type, executed_at) VALUES ('retention', now() - interval '100 days')`)
-			b.exec(`INSERT INTO queen.system_metrics (service, hostname, captured_at, metrics) VALUES ('s', 'h', now() - interval '100 days', '{}')`)
-			b.exec(`CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'refused'; END $$`)
-			b.exec(`CREATE TRIGGER refuse BEFORE DELETE ON queen.` + broken + ` FOR EACH ROW EXECUTE FUNCTION public.refuse()`)
-			n, err := b.m.PurgeMetrics(t.Context(), *ago(90 * day), 10)
-			require.ErrorContains(t, err, "refused")
-			require.EqualValues(t, 1, n)
-			require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.`+broken))
-			require.Zero(t, b.count(`SELECT count(*) FROM queen.`+kept))
-		})
-	}
-}
-
 func TestPurgeDeletesOldRowsInBoundedSteps(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setup(t)
 	b.exec(`INSERT INTO queen.queues (name) VALUES ('q')`)
 	cutoff := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 	const old = 5
@@ -361,8 +344,7 @@ func TestPurgeDeletesOldRowsInBoundedSteps(t *testing.T) {
 		b.exec(`INSERT INTO queen.retention_history (retention_type, executed_at) VALUES ('retention', $1)`, at)
 	}
 	for _, step := range []struct{ deleted, left int64 }{{2, 4}, {2, 2}, {1, 1}, {0, 1}} {
-		n, err := b.m.PurgeMetrics(t.Context(), cutoff, 2)
-		require.NoError(t, err)
+		n := b.count(`SELECT queen.metrics_purge_v1($1, 2) + queen.system_metrics_purge_v1($1, 2)`, cutoff)
 		require.Equal(t, step.deleted*int64(len(measured)), n)
 		for table, column := range measured {
 			require.Equal(t, step.left, b.count(`SELECT count(*) FROM queen.`+table), table)

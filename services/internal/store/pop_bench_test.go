@@ -43,7 +43,7 @@ func benchmarkPopList(b *testing.B, partitions, segments, messages, size int) {
 			seg := fresh("q", names[i], messages)
 			// This is the zstd header for about 256 decoded bytes per message.
 			seg.Blob = append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0x60, byte(messages - 1), byte(messages)}, bytes.Repeat([]byte{7}, size)...)
-			_, err := st.PushMulti(b.Context(), []store.PushSegment{seg})
+			_, err := st.PushBundle(b.Context(), []store.PushSegment{seg}, store.WaitForLocks)
 			require.NoError(b, err)
 		}
 	}

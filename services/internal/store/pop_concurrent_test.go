@@ -74,7 +74,7 @@ func TestConcurrentPopsDeliverEachPartitionInOrder(t *testing.T) {
 			for i, n := range names {
 				segs[i] = fresh("q", n, frames)
 			}
-			if _, err := b.store.PushMulti(ctx, segs); err != nil {
+			if _, err := b.store.PushBundle(ctx, segs, store.WaitForLocks); err != nil {
 				return err
 			}
 		}
@@ -136,7 +136,7 @@ func TestPopOfAConcurrentlyCreatedPartitionReturnsItsID(t *testing.T) {
 		partition := fmt.Sprintf("partition%d", i)
 		group, ctx := errgroup.WithContext(t.Context())
 		group.Go(func() error {
-			_, err := b.store.PushMulti(ctx, []store.PushSegment{fresh("q", partition, 1)})
+			_, err := b.store.PushBundle(ctx, []store.PushSegment{fresh("q", partition, 1)}, store.WaitForLocks)
 			return err
 		})
 		for n := range 3 {
@@ -194,7 +194,7 @@ func TestFirstContactsAndBulkSeedsDoNotDeadlock(t *testing.T) {
 			for i, n := range names {
 				segs[i] = fresh("q", n, 1)
 			}
-			if _, err := b.store.PushMulti(ctx, segs); err != nil {
+			if _, err := b.store.PushBundle(ctx, segs, store.WaitForLocks); err != nil {
 				return fmt.Errorf("push: %w", err)
 			}
 			if _, err := b.store.DeleteQueue(ctx, store.DefaultTenant(), "q"); err != nil {

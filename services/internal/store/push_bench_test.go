@@ -32,7 +32,7 @@ func benchmarkPushBundle(b *testing.B, partitions int) {
 	var pids []uuid.UUID
 	for i := range partitions {
 		s := fresh("q", strconv.Itoa(i), 10)
-		v, err := store.New(db).PushMulti(b.Context(), []store.PushSegment{s})
+		v, err := store.New(db).PushBundle(b.Context(), []store.PushSegment{s}, store.WaitForLocks)
 		require.NoError(b, err)
 		queues, names, pids = append(queues, s.Queue), append(names, s.Partition), append(pids, v[0].PartitionID)
 		hashes, blobs = append(hashes, s.Hashes), append(blobs, make([]byte, 1000))

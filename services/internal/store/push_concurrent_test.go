@@ -16,6 +16,7 @@ import (
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // Overlapping bundles in random partition order, which also create the partitions, neither deadlock
@@ -34,7 +35,7 @@ func TestConcurrentBundlesKeepEveryPartitionInOrder(t *testing.T) {
 					// Two queues exercise the ordering of both queue and partition inserts.
 					bundle = append(bundle, fresh(fmt.Sprintf("q%d", partition%2), fmt.Sprintf("p%d", partition), 1+rand.IntN(5)))
 				}
-				if _, err := b.store.PushMulti(t.Context(), bundle); err != nil {
+				if _, err := b.store.PushBundle(t.Context(), bundle, store.WaitForLocks); err != nil {
 					return err
 				}
 			}
@@ -105,7 +106,7 @@ func TestConcurrentDuplicatesAreStoredOnce(t *testing.T) {
 		var group errgroup.Group
 		for range cap(stored) {
 			group.Go(func() error {
-				v, err := b.store.PushMulti(t.Context(), []store.PushSegment{segment("q", "p", id)})
+				v, err := b.store.PushBundle(t.Context(), []store.PushSegment{segment("q", "p", id)}, store.WaitForLocks)
 				if err == nil {
 					stored <- v[0].Status == store.PushQueued
 				}
@@ -137,7 +138,7 @@ func TestPushThatWaitsForADeletedPartitionWritesNothing(t *testing.T) {
 				return err
 			}
 			go func() {
-				_, err := b.store.PushMulti(t.Context(), []store.PushSegment{segment("q", "p", 2)})
+				_, err := b.store.PushBundle(t.Context(), []store.PushSegment{segment("q", "p", 2)}, store.WaitForLocks)
 				pushed <- err
 			}()
 			return waitUntilBlocked(ctx, tx, 1)
@@ -187,11 +188,11 @@ func TestDeletionRacesPush(t *testing.T) {
 		pushers.Go(func() error {
 			for range 60 {
 				for {
-					_, err := b.store.PushMulti(ctx, []store.PushSegment{fresh("q", "a", 2), fresh("q", "b", 1), fresh("r", "a", 1)})
+					_, err := b.store.PushBundle(ctx, []store.PushSegment{fresh("q", "a", 2), fresh("q", "b", 1), fresh("r", "a", 1)}, store.WaitForLocks)
 					if err == nil {
 						break
 					}
-					if !aborted(err) {
+					if !sqltest.Aborted(err) {
 						return err
 					}
 				}

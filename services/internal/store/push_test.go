@@ -269,7 +269,7 @@ func TestMalformedPushWritesNothing(t *testing.T) {
 	for _, table := range []string{"queues", "log_partitions", "log_segments", "log_txns"} {
 		require.Zero(t, b.count(`SELECT count(*) FROM queen.`+table), table)
 	}
-	_, err := b.store.PushMulti(t.Context(), []store.PushSegment{segment("", "p", 1)})
+	_, err := b.store.PushBundle(t.Context(), []store.PushSegment{segment("", "p", 1)}, store.WaitForLocks)
 	require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err))
 	require.False(t, sqlcall.Ambiguous(err))
 	require.Empty(t, b.push(), "no segments, no results")

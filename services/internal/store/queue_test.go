@@ -459,7 +459,7 @@ func TestListQueuesFromTheLastRefresh(t *testing.T) {
 	b := setup(t)
 	b.push(segment("q", "p", 1, 2))
 	b.refresh()
-	b.measure(10)
+	b.exec(`SELECT queen.log_stats_bytes_write_v1(ARRAY[id], '{1}', '{1}') FROM queen.queues`)
 	b.push(segment("q", "r", 1, 2, 3))
 	list := func(cached bool) document {
 		doc, err := b.store.ListQueues(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), store.QueueList{Cached: cached})
@@ -468,25 +468,4 @@ func TestListQueuesFromTheLastRefresh(t *testing.T) {
 	require.Equal(t, []any{2.0, document{"segments": 2.0, "messages": 5.0}}, []any{list(false)["partitions"], list(false)["segments"]})
 	require.Equal(t, []any{1.0, document{"segments": 1.0, "messages": 2.0}}, []any{list(true)["partitions"], list(true)["segments"]})
 	require.Equal(t, document{"total": 2.0, "pending": 2.0, "processing": 0.0}, list(true)["messages"])
-}
-
-// Retention periods without retentionEnabled delete nothing, which is usually a mistake.
-func TestQueuesWhoseRetentionIsSwitchedOff(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	off := func() int64 {
-		n, err := b.store.RetentionSwitchedOff(t.Context())
-		require.NoError(t, err)
-		return n
-	}
-	b.configure("none", `{}`, false)
-	b.configure("evicts", `{"maxWaitTimeSeconds": 60}`, false)
-	b.configure("on", `{"retentionEnabled": true, "retentionSeconds": 60, "completedRetentionSeconds": 60}`, false)
-	require.Zero(t, off())
-	b.configure("time", `{"retentionSeconds": 60}`, false)
-	require.EqualValues(t, 1, off())
-	b.configure("completed", `{"completedRetentionSeconds": 60}`, false)
-	require.EqualValues(t, 2, off())
-	b.configure("time", `{"retentionSeconds": 60, "retentionEnabled": true}`, false)
-	require.EqualValues(t, 1, off())
 }

@@ -40,7 +40,7 @@ func columnsOf(failures []AckFailure, key *envelope.Key) (c failureColumns) {
 		if f.HasDelay {
 			delay = new(f.Delay.Milliseconds())
 		}
-		text := cutTo(storable(f.Error), MaxLastErrorBytes)
+		text := cutTo(Storable(f.Error), MaxLastErrorBytes)
 		if key != nil {
 			var sealed json.RawMessage
 			if text != "" {
@@ -60,7 +60,7 @@ type letterError struct{ text, sealed, cause string }
 
 // errorOf returns the error of a dead letter, which is encrypted if its payload is.
 func (s *Store) errorOf(ctx context.Context, d *DeadLetter) (letterError, error) {
-	text, key := storable(d.Error), s.db.Keys().Current()
+	text, key := Storable(d.Error), s.db.Keys().Current()
 	// The error of a skipped or given-up message ends with that of its cursor.
 	if start, ok := strings.CutSuffix(text, sealedErrorText); ok && d.Cause != "" && key != nil {
 		var sealed []byte

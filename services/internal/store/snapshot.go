@@ -53,6 +53,24 @@ func AsJSON(payload []byte) []byte {
 	return rawForm(payload)
 }
 
+// Snapshot returns a payload as it is stored in jsonb: wrapped as {"$raw": base64} if jsonb is known to reject it.
+func Snapshot(payload []byte) []byte {
+	if wire.CheckPayload(payload) != nil || isRawForm(payload) || !fitsJSONB(payload) {
+		return rawForm(payload)
+	}
+	return payload
+}
+
+// WriteSnapshot calls write with the Snapshot of a payload, and again with the wrapped payload if jsonb
+// rejects that (invariant dead-letters-accept-any-payload).
+func WriteSnapshot(payload []byte, write func(snapshot []byte) error) error {
+	err := write(Snapshot(payload))
+	if rejectedByJSONB(err) {
+		return write(rawForm(payload))
+	}
+	return err
+}
+
 func rawForm(payload []byte) []byte {
 	out := []byte(`{"` + rawKey + `":"`)
 	out = base64.StdEncoding.AppendEncode(out, payload)

@@ -106,3 +106,9 @@ func (s *Store) RetentionPage(ctx context.Context, scope sqlcall.Scope, queue, c
 	return sqlcall.Within(s.db, scope).JSON(ctx, "list retention", `SELECT queen.retention_page_v1($1, NULLIF($2, ''), NULLIF($3, ''), $4, NULLIF($5, ''), $6, $7)`,
 		scope.Tenant, queue, contains, p.Rank, p.After, p.Limit, partitions)
 }
+
+// RefreshStatsNow refreshes immediately in one call, without the lock and without changing the
+// schedule (log_refresh_all_stats_v1). It returns the summary for the HTTP response.
+func (s *Store) RefreshStatsNow(ctx context.Context) (json.RawMessage, error) {
+	return sqlcall.ForAll(s.db).JSON(ctx, "refresh stats", `SELECT queen.log_refresh_all_stats_v1()`)
+}

@@ -17,25 +17,6 @@ type Store struct{ db *pgdb.DB }
 // New returns a Store that uses db. The caller remains responsible for closing db.
 func New(db *pgdb.DB) *Store { return &Store{db: db} }
 
-// anotherProgram recognises brokers by their statements too, because a URL can give all services one
-// application name.
-const anotherProgram = `(a.application_name <> current_setting('application_name') OR a.query ~ 'queen\.log_(push_multi|pop|ack|transaction)')`
-
-// OthersAtWork reports whether a broker, or a session with a different application name, is running a
-// statement in the database. A role that cannot see other roles' sessions considers only its own.
-func (s *Store) OthersAtWork(ctx context.Context) (busy bool, err error) {
-	err = sqlcall.ForAll(s.db).Row(ctx, "look for others at work", atWork(anotherProgram), nil, &busy)
-	return busy, err
-}
-
-// atWork builds a query for running sessions that satisfy the condition. Sessions that are idle in
-// a transaction do not count.
-func atWork(whose string) string {
-	return `SELECT EXISTS (SELECT 1 FROM pg_catalog.pg_stat_get_activity(NULL) AS a
-		WHERE a.datid = (SELECT d.oid FROM pg_catalog.pg_database AS d WHERE d.datname = current_database())
-		  AND a.state = 'active' AND a.backend_type = 'client backend' AND ` + whose + `)`
-}
-
 // Installation returns the id of this database. The first caller creates it, and only the copy
 // of a split gets another.
 func (s *Store) Installation(ctx context.Context) (id uuid.UUID, err error) {
@@ -53,4 +34,13 @@ func (s *Store) Installation(ctx context.Context) (id uuid.UUID, err error) {
 func (s *Store) Settings(ctx context.Context, names ...string) (values map[string]string, err error) {
 	err = sqlcall.ForAll(s.db).Row(ctx, "read settings", `SELECT jsonb_object_agg(n, current_setting(n)) FROM unnest($1::TEXT[]) AS n`, []any{names}, &values)
 	return values, err
+}
+
+// values extracts one field from every row.
+func values[R, V any](rows []R, value func(R) V) []V {
+	out := make([]V, len(rows))
+	for i, r := range rows {
+		out[i] = value(r)
+	}
+	return out
 }

@@ -72,12 +72,6 @@ func (s *Store) ResumeTenant(ctx context.Context, tenant uuid.UUID, force bool) 
 	return obstacle, err
 }
 
-// CompleteSuspensions does the work of AwaitWriters for all tenants that still need it (tenants_complete_suspensions_v1).
-// A transaction that stays open is no error.
-func (s *Store) CompleteSuspensions(ctx context.Context, wait time.Duration) error {
-	return sqlcall.ForAll(s.db).Row(ctx, "complete suspensions", `SELECT queen.tenants_complete_suspensions_v1($1)`, []any{wait.Milliseconds()}, nil)
-}
-
 // SuspensionSummary returns the cause of a tenant's suspension, and the unfinished suspensions of all
 // tenants (suspension_summary_v1).
 func (s *Store) SuspensionSummary(ctx context.Context, tenant uuid.UUID) (json.RawMessage, error) {
@@ -95,11 +89,5 @@ func (s *Store) EraseTenant(ctx context.Context, tenant uuid.UUID) (outcome stri
 // last step (tenant_erase_step_v1). It fails with ErrLocked instead of waiting long.
 func (s *Store) ErasureStep(ctx context.Context, tenant uuid.UUID, rows int) (worked int64, err error) {
 	err = sqlcall.For(s.db, tenant).RowAfter(ctx, sqlcall.LockTimeout(sqlcall.OperatorWaitMax), "erasure step", `SELECT queen.tenant_erase_step_v1($1, $2)`, []any{tenant, rows}, &worked)
-	return worked, err
-}
-
-// ErasureStep is Store.ErasureStep for any tenant that is being erased (tenants_erase_next_v1).
-func (m *MaintenanceSession) ErasureStep(ctx context.Context, rows int) (worked int64, err error) {
-	err = m.write(ctx, "erasure step", `SELECT queen.tenants_erase_next_v1($1)`, []any{rows}, &worked)
 	return worked, err
 }

@@ -5,12 +5,16 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -41,115 +45,11 @@ func statusesOf(elements []element) []any {
 	return out
 }
 
-// claim claims up to rows due timers.
-func (b *bench) claim(rows int) []store.ClaimedTimer {
-	b.t.Helper()
-	claimed, err := b.store.TimersClaim(b.t.Context(), store.TimerClaim{Shards: store.Shards(0), Lease: time.Minute, Rows: rows})
-	require.NoError(b.t, err)
-	return claimed
-}
-
-// backlog inserts n due timers a few microseconds apart. Their due order differs from both key
-// order and table order.
-func (b *bench) backlog(n int) {
-	b.t.Helper()
-	b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
-		SELECT 'q', 'k' || g, now() - INTERVAL '1 minute' + hashint8(g) * INTERVAL '1 us' / 1000, 't', gen_random_uuid(), ''
-		FROM generate_series(1, $1::int) AS g`, n)
-}
-
-// spread moves the timers to n partitions.
-func (b *bench) spread(n int) {
-	b.t.Helper()
-	b.exec(`UPDATE queen.log_timers SET "partition" = 'p' || abs(hashtext(timer_key) % $1)`, n)
-}
-
-// instants returns the keys of the timers between two positions in delivery order.
-func (b *bench) instants(from, to int) []string {
-	b.t.Helper()
-	var text string
-	b.one([]any{&text}, `SELECT string_agg(t.timer_key, ' ' ORDER BY t.deliver_at, t.message_id) FROM queen.log_timers AS t`)
-	return strings.Fields(text)[from:to]
-}
-
-// bundled groups claimed timers into one segment per partition, as a sweeper does. Each blob lists
-// its keys.
-func bundled(claimed []store.ClaimedTimer) []store.FireSegment {
-	var segs []store.FireSegment
-	at := map[[3]string]int{}
-	for _, c := range claimed {
-		partition := [3]string{c.Tenant.String(), c.Queue, c.Partition}
-		i, ok := at[partition]
-		if !ok {
-			i = len(segs)
-			at[partition] = i
-			segs = append(segs, store.FireSegment{Tenant: c.Tenant, Queue: c.Queue, Partition: c.Partition})
-		}
-		s := &segs[i]
-		s.Keys, s.Tokens = append(s.Keys, c.Key), append(s.Tokens, c.Token)
-		s.Hashes = append(s.Hashes, hash(uint64(len(c.Txn)))...)
-		s.Blob = fmt.Appendf(s.Blob, "%s;", c.Key)
-	}
-	return segs
-}
-
-func (b *bench) fire(segs ...store.FireSegment) []store.FireVerdict {
-	b.t.Helper()
-	results, err := b.store.TimersFire(b.t.Context(), segs)
-	require.NoError(b.t, err)
-	require.Len(b.t, results, len(segs))
-	return results
-}
-
-// fail releases claimed timers as failed.
-func (b *bench) fail(f store.TimerFailure, claimed ...store.ClaimedTimer) store.TimersFailed {
-	b.t.Helper()
-	out, err := b.store.TimersFail(b.t.Context(), heldOf(claimed), f)
-	require.NoError(b.t, err)
-	return out
-}
-
-func heldOf(claimed []store.ClaimedTimer) []store.HeldTimer {
-	var out []store.HeldTimer
-	for _, c := range claimed {
-		out = append(out, store.HeldTimer{TimerKey: c.TimerKey, Token: c.Token})
-	}
-	return out
-}
-
-// delivered returns the keys of the frames in the log, by partition.
-func (b *bench) delivered() []string {
-	b.t.Helper()
-	var text string
-	b.one([]any{&text}, `SELECT COALESCE(string_agg(convert_from(s.blob, 'UTF8'), '' ORDER BY s.partition_id, s.base_offset), '') FROM queen.log_segments s`)
-	if text == "" {
-		return nil
-	}
-	return strings.Split(strings.TrimSuffix(text, ";"), ";")
-}
-
 // timerDump returns the contents of the table.
 func (b *bench) timerDump() (text string) {
 	b.t.Helper()
 	b.one([]any{&text}, `SELECT COALESCE(jsonb_agg(to_jsonb(t) ORDER BY tenant_id, queue, timer_key), '[]')::text FROM queen.log_timers t`)
 	return text
-}
-
-// timerKeys returns the keys of claimed timers.
-func timerKeys(claimed []store.ClaimedTimer) []string {
-	var out []string
-	for _, c := range claimed {
-		out = append(out, c.Key)
-	}
-	return out
-}
-
-// due calls TimersDue.
-func (b *bench) due(limit int) store.TimersDue {
-	b.t.Helper()
-	due, err := b.store.TimersDue(b.t.Context(), store.Shards(0), limit)
-	require.NoError(b.t, err)
-	return due
 }
 
 func (b *bench) peek(key string) map[string]any {
@@ -169,10 +69,66 @@ func (b *bench) applyTimers(ctx context.Context, ops ...string) ([]element, erro
 	return all, json.Unmarshal(out.Results, &all)
 }
 
-// lapse expires all leases.
-func (b *bench) lapse() {
-	b.t.Helper()
-	b.exec(`UPDATE queen.log_timers SET claimed_until = now() - INTERVAL '1 ms' WHERE claim_token IS NOT NULL`)
+var someTenant = uuid.MustParse("00000000-0000-0000-0000-0000000000aa")
+
+// claimedTimer is a timer that a sweeper holds.
+type claimedTimer struct {
+	tenant                uuid.UUID
+	queue, key, partition string
+	token                 uuid.UUID
 }
 
-var someTenant = uuid.MustParse("00000000-0000-0000-0000-0000000000aa")
+// claimTimers claims up to rows due timers, as a sweeper does.
+func (b *bench) claimTimers(ctx context.Context, lease time.Duration, rows int) ([]claimedTimer, error) {
+	scan := func(row pgx.CollectableRow) (c claimedTimer, err error) {
+		return c, row.Scan(&c.tenant, &c.queue, &c.key, &c.partition, &c.token)
+	}
+	return sqlcall.Collect(ctx, sqlcall.ForAll(b.db), scan, "test", `SELECT r_tenant, r_queue, r_timer_key, r_partition, r_token
+		FROM queen.log_timers_claim_v2(ARRAY(SELECT generate_series(0, 63)::smallint), NULL, $1, $2)`, lease.Milliseconds(), rows)
+}
+
+func (b *bench) claim(rows int) []claimedTimer {
+	b.t.Helper()
+	claimed, err := b.claimTimers(b.t.Context(), time.Minute, rows)
+	require.NoError(b.t, err)
+	return claimed
+}
+
+// fireTimers fires claimed timers in one call, with one segment for each partition, and returns the number of stored segments.
+func (b *bench) fireTimers(ctx context.Context, claimed []claimedTimer) (fired int, err error) {
+	var (
+		segments                 []claimedTimer // the first timer of each
+		tenants, tokens          []uuid.UUID
+		queues, partitions, keys []string
+		counts, segmentOf        []int
+		hashes                   [][]byte
+	)
+	for _, c := range claimed {
+		i := slices.IndexFunc(segments, func(s claimedTimer) bool {
+			return s.tenant == c.tenant && s.queue == c.queue && s.partition == c.partition
+		})
+		if i < 0 {
+			i, segments = len(segments), append(segments, c)
+			tenants, queues, partitions = append(tenants, c.tenant), append(queues, c.queue), append(partitions, c.partition)
+			counts, hashes = append(counts, 0), append(hashes, nil)
+		}
+		counts[i], hashes[i] = counts[i]+1, append(hashes[i], hash(1)...)
+		keys, tokens, segmentOf = append(keys, c.key), append(tokens, c.token), append(segmentOf, i+1)
+	}
+	err = b.scan(ctx, `SELECT count(*) FROM jsonb_array_elements(queen.log_timers_fire_v1($1, $2, $3, $4, $5, $5, $6, $7, $8)) AS r
+		WHERE r ->> 'result' = 'fired'`, []any{tenants, queues, partitions, counts, hashes, keys, segmentOf, tokens}, &fired)
+	return fired, err
+}
+
+// deadLetterTimers fails claimed timers in one call, and dead-letters them in another.
+func (b *bench) deadLetterTimers(ctx context.Context, claimed []claimedTimer) error {
+	var tenants, tokens []uuid.UUID
+	var queues, keys []string
+	for _, c := range claimed {
+		tenants, queues, keys, tokens = append(tenants, c.tenant), append(queues, c.queue), append(keys, c.key), append(tokens, c.token)
+	}
+	if err := b.scan(ctx, `SELECT FROM queen.log_timers_fail_v1($1, $2, $3, $4, 0, '', TRUE, 1)`, []any{tenants, queues, keys, tokens}); err != nil {
+		return err
+	}
+	return b.scan(ctx, `SELECT FROM queen.log_timers_dlq_v1($1, $2, $3, array_fill('1'::jsonb, ARRAY[$4::int]), $3, 1)`, []any{tenants, queues, keys, len(keys)})
+}

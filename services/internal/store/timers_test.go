@@ -321,3 +321,32 @@ func TestTimersAreDueByTheClockOfTheDatabase(t *testing.T) {
 	b.exec(`UPDATE queen.log_timers SET deliver_at = now()`)
 	require.Len(t, b.claim(10), 1)
 }
+
+func TestTransactionCancelsATimerThatIsClaimed(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.timers(schedule("a", -2000), schedule("b", -1000))
+	claimed := b.claim(10)
+	out := b.commit(store.Transaction{Timers: list([]string{cancel("a")})})
+	require.Equal(t, []string{"cancelled"}, out.Timers.Statuses)
+	fired, err := b.fireTimers(t.Context(), claimed)
+	require.NoError(t, err)
+	require.Zero(t, fired)
+
+	claimed = b.claim(10)
+	require.Len(t, claimed, 1)
+	require.Equal(t, "b", claimed[0].key)
+	fired, err = b.fireTimers(t.Context(), claimed)
+	require.NoError(t, err)
+	require.Equal(t, 1, fired)
+}
+
+// Errors that are not validation errors keep the server's error.
+func TestTimersPassServerErrorsThrough(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.exec(`ALTER TABLE queen.log_timers RENAME TO timers_gone`)
+	_, err := b.store.TimersApply(t.Context(), store.DefaultTenant(), "", list([]string{schedule("a", 0)}))
+	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
+	require.NotErrorAs(t, err, new(*store.TimersRequestError))
+}

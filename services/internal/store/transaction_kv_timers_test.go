@@ -229,7 +229,13 @@ func TestTransactionsWithKeysAndTimersDoNotDeadlock(t *testing.T) {
 	}
 	all.Go(func() error {
 		for range longtest.Pick(10, 40) {
-			if _, err := b.sweepOnce(t.Context(), rand.IntN(64)); err != nil {
+			claimed, err := b.claimTimers(t.Context(), oneOf(time.Millisecond, time.Minute), 1+rand.IntN(60))
+			if err == nil && rand.IntN(6) == 0 {
+				err = b.deadLetterTimers(t.Context(), claimed)
+			} else if err == nil {
+				_, err = b.fireTimers(t.Context(), claimed)
+			}
+			if err != nil {
 				return err
 			}
 		}

@@ -12,6 +12,9 @@ import (
 // QueueModeGroup is the consumer group of pops that do not specify one.
 const QueueModeGroup = "__QUEUE_MODE__"
 
+// TimerGroup is the consumer group under which timers are dead-lettered.
+const TimerGroup = "__timer__"
+
 // DefaultPartition is the partition of messages that do not specify one.
 const DefaultPartition = "Default"
 

@@ -114,6 +114,9 @@ func (w *Worker) assemble(ctx context.Context) (err error) {
 // Tell adds a source to the periodic statistics log line. It must be called before Run.
 func (w *Worker) Tell(source rates.Source) { w.rates = append(w.rates, source) }
 
+// DB returns the pool for the jobs.
+func (w *Worker) DB() *pgdb.DB { return w.db.DB }
+
 // Store returns the store for the jobs.
 func (w *Worker) Store() *store.Store { return w.store }
 

@@ -13,9 +13,10 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/internal/segment"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // schedule schedules a timer that is due now, without sending a hint.
@@ -30,21 +31,23 @@ func (e *engine) schedule(queue, key string) {
 // fire fires n timers as a sweeper would, but sends no hint.
 func (e *engine) fire(n int) {
 	e.t.Helper()
-	claimed, err := e.store.TimersClaim(e.t.Context(), store.TimerClaim{Shards: store.Shards(0), Lease: time.Minute, Rows: n})
+	type timer struct {
+		Tenant, MessageID, Token   uuid.UUID
+		Queue, Partition, Key, Txn string
+		Payload                    []byte
+	}
+	claimed, err := sqlcall.Rows[timer](e.t.Context(), sqlcall.ForAll(e.db), "test",
+		`SELECT r_tenant, r_message_id, r_token, r_queue, r_partition, r_timer_key, r_txn, r_payload
+		FROM queen.log_timers_claim_v2(ARRAY(SELECT generate_series(0, 63)::smallint), NULL, 60000, $1)`, n)
 	require.NoError(e.t, err)
 	require.Len(e.t, claimed, n)
-	var segments []store.FireSegment
 	for _, c := range claimed {
-		s := store.FireSegment{Tenant: c.Tenant, Queue: c.Queue, Partition: c.Partition, Keys: []string{c.Key}}
-		s.Tokens = append(s.Tokens, c.Token)
-		s.Blob, s.Hashes, err = e.packer.Pack([]segment.Frame{{MessageID: c.MessageID, TransactionID: c.Txn, Payload: c.Payload}})
+		blob, hashes, err := e.packer.Pack([]segment.Frame{{MessageID: c.MessageID, TransactionID: c.Txn, Payload: c.Payload}})
 		require.NoError(e.t, err)
-		segments = append(segments, s)
-	}
-	results, err := e.store.TimersFire(e.t.Context(), segments)
-	require.NoError(e.t, err)
-	for _, v := range results {
-		require.True(e.t, v.Fired)
+		result, err := sqltest.On(e.t, e.db).Query(`SELECT queen.log_timers_fire_v1(ARRAY[$1::uuid], ARRAY[$2], ARRAY[$3], '{1}',
+			ARRAY[$4::bytea], ARRAY[$5::bytea], ARRAY[$6], '{1}', ARRAY[$7::uuid]) -> 0 ->> 'result'`, c.Tenant, c.Queue, c.Partition, hashes, blob, c.Key, c.Token)
+		require.NoError(e.t, err)
+		require.Equal(e.t, "fired", result)
 	}
 }
 

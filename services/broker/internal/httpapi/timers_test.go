@@ -25,6 +25,7 @@ import (
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -248,21 +249,17 @@ func TestTimersOverHTTP(t *testing.T) {
 
 func TestTimersThatCouldNotBeDeliveredAreListed(t *testing.T) {
 	t.Parallel()
-	db := store.New(pgtest.New(t))
+	sweeper := sqltest.New(t)
+	db := sweeper.Store
 	service := newTimers(t, db)
 	b := setup(t, func(d *parts) { d.timers.Timers, d.adminRoutes.DeadLetters = service, db })
-	var deadLetters []store.TimerLetter
 	for key, payload := range map[string]string{"json": `{"x":1}`, "text": `not JSON`, "nul": `"\u0000"`} {
 		res, body := b.call("POST", "/api/v1/timers", `[{"op":"schedule","queue":"q.task","timerKey":"`+key+`","delayMs":0,"txn":"txn-`+key+`",`+
 			`"partition":"part","payload":"`+base64.StdEncoding.EncodeToString([]byte(payload))+`"}]`)
 		require.Equal(t, http.StatusOK, res.StatusCode, body)
-		deadLetters = append(deadLetters, store.TimerLetter{
-			TimerKey: store.TimerKey{Tenant: store.DefaultTenant(), Queue: "q.task", Key: key}, Payload: []byte(payload), Error: "broken",
-		})
+		sweeper.Exec(`SELECT queen.log_timers_dlq_v1(ARRAY[$1::uuid], '{q.task}', ARRAY[$2], ARRAY[$3::text::jsonb], '{broken}', 0)`,
+			store.DefaultTenant(), key, string(store.Snapshot([]byte(payload))))
 	}
-	archived, _, err := db.TimersDeadLetter(t.Context(), deadLetters, 0)
-	require.NoError(t, err)
-	require.Equal(t, 3, archived)
 
 	res, body := b.call("GET", "/api/v1/dlq?consumerGroup=__timer__&queue=q.task&partition=part", "")
 	require.Equal(t, http.StatusOK, res.StatusCode, body)

@@ -43,10 +43,10 @@ func New(ctx context.Context, cfg *config.Config, log *slog.Logger) (*App, error
 	a := &App{
 		Worker: w, log: log,
 		retention: retention.New(cfg.Jobs.Retention, retention.Deps{
-			Store: w.Store(), Log: log.With(slog.String(logging.KeyComponent, "retention")), Meter: w.Meter("retention"), Tracers: w.Tracers(),
+			DB: w.DB(), Log: log.With(slog.String(logging.KeyComponent, "retention")), Meter: w.Meter("retention"), Tracers: w.Tracers(),
 		}),
-		stats: stats.New(cfg.Jobs.Stats, stats.Deps{Store: w.Store(), Log: log, Meter: w.Meter("stats")}),
-		watch: watch.New(cfg.Jobs.Metrics.MaxQueues, watch.Deps{Store: w.Store(), Log: log, Meter: w.Meter("watch")}),
+		stats: stats.New(cfg.Jobs.Stats, stats.Deps{DB: w.DB(), Log: log, Meter: w.Meter("stats")}),
+		watch: watch.New(cfg.Jobs.Metrics.MaxQueues, watch.Deps{Store: watch.Database{DB: w.DB()}, Log: log, Meter: w.Meter("watch")}),
 	}
 	w.Tell(a.retention.Rates)
 	return a, nil
@@ -54,14 +54,14 @@ func New(ctx context.Context, cfg *config.Config, log *slog.Logger) (*App, error
 
 // Run works until ctx ends.
 func (a *App) Run(ctx context.Context) error {
-	st := a.Store()
+	db := Database{a.DB()}
 	return a.Worker.Run(ctx,
 		lifecycle.Component{Name: "stats", Run: a.stats.Run},
 		lifecycle.Component{Name: "retention", Run: a.retention.Run},
 		lifecycle.Component{Name: "watch", Run: a.watch.Run},
-		a.loop("pauses", purgeEvery, st.PurgePauses),
-		a.loop("polls", purgeEvery, st.PurgePolls),
-		a.loop("suspensions", suspensionsEvery, func(ctx context.Context) error { return st.CompleteSuspensions(ctx, suspensionsWait) }),
+		a.loop("pauses", purgeEvery, db.PurgePauses),
+		a.loop("polls", purgeEvery, db.PurgePolls),
+		a.loop("suspensions", suspensionsEvery, func(ctx context.Context) error { return db.CompleteSuspensions(ctx, suspensionsWait) }),
 	)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 	"github.com/queenmq/queen/services/internal/testing/workertest"
 	"github.com/queenmq/queen/services/internal/worker"
 	"github.com/queenmq/queen/services/maintainer/internal/config"
@@ -73,4 +74,25 @@ func TestRunOnceNeedsAServer(t *testing.T) {
 	r, err := a.RunOnce(t.Context(), false)
 	require.ErrorIs(t, err, pgdb.ErrPool)
 	require.Empty(t, r.Phases)
+}
+
+func TestPausesAreDeletedTenMinutesAfterTheirEnd(t *testing.T) {
+	t.Parallel()
+	b := sqltest.New(t)
+	b.Queued(sqltest.Fresh("q", "p", 1))
+	b.Pause("q", "old", "", new(time.Now().Add(-11*time.Minute)))
+	b.Pause("q", "recent", "", new(time.Now().Add(-9*time.Minute)))
+	b.Pause("q", "open", "", nil)
+	purge := func() (left []string, flagged bool) {
+		require.NoError(t, Database{b.DB}.PurgePauses(t.Context()))
+		b.One([]any{&left, &flagged}, `SELECT ARRAY(SELECT consumer_group FROM queen.log_pauses ORDER BY 1), has_pauses FROM queen.queues`)
+		return left, flagged
+	}
+	left, flagged := purge()
+	require.Equal(t, []string{"open", "recent"}, left)
+	require.True(t, flagged)
+
+	b.Exec(`UPDATE queen.log_pauses SET paused_until = now() - interval '1 hour'`)
+	_, flagged = purge()
+	require.False(t, flagged)
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/logging"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // cleanUp removes empty partitions that have been idle for CleanupDays. The database applies partitionIdleSeconds.
@@ -39,14 +38,14 @@ func (c *pass) cleanUp(ctx context.Context, out *Phase, b budget) error {
 			return nil
 		}
 		if err != nil {
-			c.cleaning, c.cleaned = false, store.LaneKey{} // start over in the next ClockPeriod
+			c.cleaning, c.cleaned = false, PartitionKey{} // start over in the next ClockPeriod
 			return err
 		}
 		c.cleanup.took(time.Since(began))
 		out.Partitions += int64(step.Examined)
 		out.Rows += step.Deleted
 		if c.cleaning, c.cleaned = !step.Done, step.Last; step.Done {
-			c.cleaned = store.LaneKey{}
+			c.cleaned = PartitionKey{}
 			return nil
 		}
 		if b.over(out.deleted()) {
@@ -165,7 +164,7 @@ func (c *pass) rescanShallow(ctx context.Context, out *Phase, b budget, at uuid.
 }
 
 // rescanStep runs one step. ok is false if the step timed out or failed.
-func (c *pass) rescanStep(ctx context.Context, out *Phase, at uuid.UUID, deep bool) (w store.Walk, ok bool, err error) {
+func (c *pass) rescanStep(ctx context.Context, out *Phase, at uuid.UUID, deep bool) (w Walk, ok bool, err error) {
 	w, err = c.session.WalkStep(ctx, at, rescanPartitions, deep)
 	if isTimeout(err) && ctx.Err() == nil {
 		out.TimedOut++

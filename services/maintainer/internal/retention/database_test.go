@@ -2,8 +2,6 @@ package retention_test
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"sync"
@@ -12,57 +10,36 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"github.com/queenmq/queen/services/internal/pgdb"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
-	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
 // timeout bounds the wait for an expected event.
 const timeout = 90 * time.Second
 
-// fixture is a test database whose statements are traced.
-type fixture struct {
-	t     *testing.T
-	db    *pgdb.DB
-	store *store.Store
-	trace *trace
-}
-
-func setup(t *testing.T) *fixture {
-	t.Helper()
-	b := &fixture{t: t, trace: &trace{}}
-	db, err := pgdb.Open(t.Context(), pgtest.NewConfig(t), func(c *pgxpool.Config) { c.ConnConfig.Tracer = b.trace })
-	require.NoError(t, err)
-	t.Cleanup(db.Close)
-	b.db, b.store = db, store.New(db)
-	return b
-}
-
 // replica returns a new Retention on the database.
-func (b *fixture) replica(cfg retention.Config) *retention.Retention {
-	b.t.Helper()
-	return retention.New(retention.OrDefaults(b.t, cfg), retention.Deps{Store: b.store, Log: logtest.New(b.t), Meter: noop.Meter{}})
+func (b *bench) replica(cfg retention.Config) *retention.Retention {
+	b.T.Helper()
+	return retention.New(retention.OrDefaults(b.T, cfg), retention.Deps{DB: b.DB, Log: logtest.New(b.T), Meter: noop.Meter{}})
 }
 
 // once runs one pass and requires it to succeed.
-func (b *fixture) once(cfg retention.Config) retention.Report {
-	b.t.Helper()
-	report, err := b.replica(cfg).Once(b.t.Context())
-	require.NoError(b.t, err)
+func (b *bench) once(cfg retention.Config) retention.Report {
+	b.T.Helper()
+	report, err := b.replica(cfg).Once(b.T.Context())
+	require.NoError(b.T, err)
 	return report
 }
 
 // run starts replicas; they end with the returned function.
-func (b *fixture) run(replicas int, cfg retention.Config) (stop func()) {
-	b.t.Helper()
-	ctx, cancel := context.WithCancel(b.t.Context())
+func (b *bench) run(replicas int, cfg retention.Config) (stop func()) {
+	b.T.Helper()
+	ctx, cancel := context.WithCancel(b.T.Context())
 	var running sync.WaitGroup
 	for range replicas {
 		r := b.replica(cfg)
@@ -75,48 +52,20 @@ func (b *fixture) run(replicas int, cfg retention.Config) (stop func()) {
 	}
 }
 
-func (b *fixture) exec(sql string, args ...any) {
-	b.t.Helper()
-	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		_, err := conn.Exec(ctx, sql, args...)
-		return err
-	}))
-}
-
-func (b *fixture) count(sql string, args ...any) (n int64) {
-	b.t.Helper()
-	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, sql, args...).Scan(&n)
-	}))
-	return n
-}
-
-func (b *fixture) configure(queue, options string) {
-	b.t.Helper()
-	_, err := b.store.Configure(b.t.Context(), store.DefaultTenant(), queue, json.RawMessage(options), false)
-	require.NoError(b.t, err)
-}
-
-// push stores segments of ten messages in a partition.
-func (b *fixture) push(queue, partition string, segments int) (pid uuid.UUID) {
-	b.t.Helper()
+// push stores segments of ten messages and a hundred bytes in a partition.
+func (b *bench) push(queue, partition string, segments int) (pid uuid.UUID) {
+	b.T.Helper()
 	for range segments {
-		s := store.PushSegment{
-			Tenant: store.DefaultTenant(), Queue: queue, Partition: partition,
-			Count: 10, Hashes: make([]byte, 160), Blob: make([]byte, 100), Verified: store.VerifiedMinted,
-		}
-		_, _ = rand.Read(s.Hashes) // never fails
-		results, err := b.store.PushBundle(b.t.Context(), []store.PushSegment{s}, store.WaitForLocks)
-		require.NoError(b.t, err)
-		require.Equal(b.t, store.PushQueued, results[0].Status)
-		pid = results[0].PartitionID
+		s := sqltest.Fresh(queue, partition, 10)
+		s.Blob = make([]byte, 100)
+		pid = b.Queued(s).PartitionID
 	}
 	return pid
 }
 
 // age backdates all rows of a queue.
-func (b *fixture) age(queue string, by time.Duration) {
-	b.t.Helper()
+func (b *bench) age(queue string, by time.Duration) {
+	b.T.Helper()
 	const partitions = `(SELECT p.id FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1)`
 	for _, set := range []string{
 		`UPDATE queen.log_segments SET created_at = created_at - $2 * interval '1 s' WHERE partition_id IN ` + partitions,
@@ -124,25 +73,18 @@ func (b *fixture) age(queue string, by time.Duration) {
 		`UPDATE queen.log_partitions SET created_at = created_at - $2 * interval '1 s', last_write_at = last_write_at - $2 * interval '1 s',
 			oldest_live_at = oldest_live_at - $2 * interval '1 s', oldest_txn_at = oldest_txn_at - $2 * interval '1 s' WHERE id IN ` + partitions,
 	} {
-		b.exec(set, queue, by.Seconds())
+		b.Exec(set, queue, by.Seconds())
 	}
 }
 
-// consume moves a group's cursor past the first segments of a partition.
-func (b *fixture) consume(pid uuid.UUID, group string, segments int) {
-	b.t.Helper()
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) VALUES ($1, $2, $3)
-		ON CONFLICT (partition_id, consumer_group) DO UPDATE SET committed = excluded.committed`, pid, group, 10*segments-1)
+func (b *bench) segments(pid uuid.UUID) int64 {
+	b.T.Helper()
+	return b.Count(`SELECT count(*) FROM queen.log_segments WHERE partition_id = $1`, pid)
 }
 
-func (b *fixture) segments(pid uuid.UUID) int64 {
-	b.t.Helper()
-	return b.count(`SELECT count(*) FROM queen.log_segments WHERE partition_id = $1`, pid)
-}
-
-func (b *fixture) sidecar(pid uuid.UUID) int64 {
-	b.t.Helper()
-	return b.count(`SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, pid)
+func (b *bench) sidecar(pid uuid.UUID) int64 {
+	b.T.Helper()
+	return b.Count(`SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, pid)
 }
 
 // trace notes the statements of sessions as they begin.
@@ -187,17 +129,17 @@ func (tr *trace) of(text string) (out []statement) {
 func TestPhasesOnADatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.configure("aged", `{"retentionEnabled": true, "retentionSeconds": 3600}`)
-	b.configure("consumed", `{"retentionEnabled": true, "completedRetentionSeconds": 3600}`)
-	b.configure("evicted", `{"maxWaitTimeSeconds": 3600}`)
+	b.Configure("aged", `{"retentionEnabled": true, "retentionSeconds": 3600}`)
+	b.Configure("consumed", `{"retentionEnabled": true, "completedRetentionSeconds": 3600}`)
+	b.Configure("evicted", `{"maxWaitTimeSeconds": 3600}`)
 	partitions := map[string]uuid.UUID{}
 	for _, queue := range []string{"aged", "consumed", "evicted", "kept"} {
 		partitions[queue] = b.push(queue, "p", 5)
 		b.age(queue, 2*time.Hour)
 		b.push(queue, "p", 2)
 	}
-	b.consume(partitions["consumed"], "fast", 7)
-	b.consume(partitions["consumed"], "slow", 3)
+	b.Cursor(partitions["consumed"], "fast", 69)
+	b.Cursor(partitions["consumed"], "slow", 29)
 	unread := b.push("consumed", "unread", 4)
 	b.age("consumed", 2*time.Hour)
 
@@ -224,8 +166,8 @@ func TestPhasesOnADatabase(t *testing.T) {
 		require.Equal(t, report.Phase(name).Bytes, planned.Phase(name).Bytes)
 	}
 	// A slow step is followed by smaller ones, so the number of steps varies.
-	require.EqualValues(t, 20, b.count(`SELECT max(messages_deleted) FROM queen.retention_history`), "a row for each step of two segments at most")
-	require.EqualValues(t, 80+50, b.count(`SELECT sum(messages_deleted) FROM queen.retention_history`))
+	require.EqualValues(t, 20, b.Count(`SELECT max(messages_deleted) FROM queen.retention_history`), "a row for each step of two segments at most")
+	require.EqualValues(t, 80+50, b.Count(`SELECT sum(messages_deleted) FROM queen.retention_history`))
 
 	b.trace.forget()
 	report = b.once(retention.Config{})
@@ -236,20 +178,20 @@ func TestPhasesOnADatabase(t *testing.T) {
 func TestCleanupPurgeAndRescanOnADatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
+	b.Configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
 	emptied := b.push("q", "emptied", 3)
 	b.age("q", 40*24*time.Hour)
 	b.push("young", "p", 1)
 	wrong := b.push("q", "wrong", 2)
-	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL WHERE id = $1`, wrong)
-	b.exec(`INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type, executed_at)
+	b.Exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL WHERE id = $1`, wrong)
+	b.Exec(`INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type, executed_at)
 		VALUES (gen_random_uuid(), 1, 'retention', now() - interval '91 days')`)
 
 	report := b.once(retention.Config{Cleanup: true})
 	require.EqualValues(t, 3, report.Phase(retention.PhaseRetention).Segments)
 	require.EqualValues(t, 1, report.Phase(retention.PhaseCleanup).Rows, "what a phase has just emptied goes in the same cycle")
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_partitions WHERE id = $1`, emptied))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.retention_history WHERE executed_at < now() - interval '90 days'`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_partitions WHERE id = $1`, emptied))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.retention_history WHERE executed_at < now() - interval '90 days'`))
 	require.EqualValues(t, 1, report.Phase(retention.PhaseMetrics).Rows)
 	require.EqualValues(t, 1, report.Phase(retention.PhaseRescan).Rows)
 
@@ -262,10 +204,10 @@ func TestCleanupPurgeAndRescanOnADatabase(t *testing.T) {
 func TestLockedPartitionOnADatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
+	b.Configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
 	locked, free := b.push("q", "locked", 1), b.push("q", "free", 1)
 	b.age("q", time.Hour)
-	require.NoError(t, b.db.Do(t.Context(), "lock a partition", func(ctx context.Context, conn *pgx.Conn) error {
+	require.NoError(t, b.DB.Do(t.Context(), "lock a partition", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			if _, err := tx.Exec(ctx, `SELECT FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`, locked); err != nil {
 				return err
@@ -285,20 +227,20 @@ func TestLockedPartitionOnADatabase(t *testing.T) {
 func TestPassContinuesAfterDatabaseErrors(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
-	b.configure("evicted", `{"maxWaitTimeSeconds": 60}`)
+	b.Configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
+	b.Configure("evicted", `{"maxWaitTimeSeconds": 60}`)
 	const bad = 15
 	for i := range bad {
 		b.push("q", fmt.Sprint("bad", i), 1)
 	}
-	b.exec(`UPDATE queen.log_segments SET blob = 'bad'`)
+	b.Exec(`UPDATE queen.log_segments SET blob = 'bad'`)
 	free, evicted := b.push("q", "free", 1), b.push("evicted", "p", 1)
 	b.age("q", time.Hour)
 	b.age("evicted", time.Hour)
-	b.exec(`CREATE FUNCTION public.refuse() RETURNS TRIGGER LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'refused'; END $$;`)
-	b.exec(`CREATE TRIGGER refuse BEFORE DELETE ON queen.log_segments FOR EACH ROW WHEN (OLD.blob = 'bad') EXECUTE FUNCTION public.refuse()`)
-	b.exec(`INSERT INTO queen.system_state (key, value) VALUES ('maintenance_position:retention_walk_deep', '"nowhere"')`)
-	b.exec(`INSERT INTO queen.retention_history (retention_type, executed_at) SELECT 'retention', now() - interval '91 days' FROM generate_series(1, 1000)`)
+	b.Exec(`CREATE FUNCTION public.refuse() RETURNS TRIGGER LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'refused'; END $$;`)
+	b.Exec(`CREATE TRIGGER refuse BEFORE DELETE ON queen.log_segments FOR EACH ROW WHEN (OLD.blob = 'bad') EXECUTE FUNCTION public.refuse()`)
+	b.Exec(`INSERT INTO queen.system_state (key, value) VALUES ('maintenance_position:retention_walk_deep', '"nowhere"')`)
+	b.Exec(`INSERT INTO queen.retention_history (retention_type, executed_at) SELECT 'retention', now() - interval '91 days' FROM generate_series(1, 1000)`)
 
 	report, err := b.replica(retention.Config{BatchSize: 100}).Once(t.Context())
 	require.ErrorContains(t, err, "refused")
@@ -309,8 +251,8 @@ func TestPassContinuesAfterDatabaseErrors(t *testing.T) {
 	require.EqualValues(t, 1000, report.Phase(retention.PhaseMetrics).Rows)
 	require.EqualValues(t, 1, report.Phase(retention.PhaseRescan).Failed)
 
-	b.exec(`DROP TRIGGER refuse ON queen.log_segments`)
-	b.exec(`DELETE FROM queen.system_state WHERE key LIKE 'maintenance_clock:%'`)
+	b.Exec(`DROP TRIGGER refuse ON queen.log_segments`)
+	b.Exec(`DELETE FROM queen.system_state WHERE key LIKE 'maintenance_clock:%'`)
 	report = b.once(retention.Config{})
 	require.EqualValues(t, bad, report.Phase(retention.PhaseRetention).Segments)
 	require.NotZero(t, report.Phase(retention.PhaseRescan).Partitions)
@@ -319,10 +261,10 @@ func TestPassContinuesAfterDatabaseErrors(t *testing.T) {
 func TestStandbyAndDryRunWhileAnotherLeads(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
+	b.Configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
 	pid := b.push("q", "p", 3)
 	b.age("q", time.Hour)
-	leader, err := b.store.Maintenance(t.Context())
+	leader, err := b.calls.Session(t.Context())
 	require.NoError(t, err)
 	defer leader.Close(t.Context())
 	got, err := leader.TryLock(t.Context())
@@ -346,7 +288,7 @@ func TestReplicasNeverOverlap(t *testing.T) {
 		t.Run(fmt.Sprint(replicas), func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
+			b.Configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
 			partitions, segments := 20, longtest.Pick(3, 10)
 			for i := range partitions {
 				b.push("q", fmt.Sprint(i), segments)
@@ -359,10 +301,10 @@ func TestReplicasNeverOverlap(t *testing.T) {
 				require.Less(t, time.Since(began), timeout, "too few cycles, or only one replica ever led")
 			}
 			stop()
-			require.Zero(t, b.count(`SELECT count(*) FROM queen.log_segments`))
-			require.EqualValues(t, 10*partitions*segments, b.count(`SELECT sum(messages_deleted) FROM queen.retention_history`), "each once")
+			require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_segments`))
+			require.EqualValues(t, 10*partitions*segments, b.Count(`SELECT sum(messages_deleted) FROM queen.retention_history`), "each once")
 			require.Eventually(t, func() bool {
-				return b.count(`SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND database =
+				return b.Count(`SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND database =
 					(SELECT oid FROM pg_database WHERE datname = current_database())`) == 0
 			}, timeout, 10*time.Millisecond, "a lock was kept")
 		})
@@ -414,8 +356,8 @@ const terminateLeader = `SELECT count(pg_terminate_backend(pid)) FROM pg_locks W
 func TestTerminatedLeadersNeverDeleteWithoutTheLock(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(guard)
-	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
+	b.Exec(guard)
+	b.Configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
 	partitions, segments := 20, longtest.Pick(15, 50)
 	for i := range partitions {
 		b.push("q", fmt.Sprint(i), segments)
@@ -424,18 +366,18 @@ func TestTerminatedLeadersNeverDeleteWithoutTheLock(t *testing.T) {
 	stop := b.run(3, retention.Config{Interval: 20 * time.Millisecond, BatchSize: 1})
 	defer stop()
 	for terminated := int64(0); terminated < longtest.Pick[int64](3, 8); {
-		before := b.count(`SELECT count(*) FROM public.deletions`)
+		before := b.Count(`SELECT count(*) FROM public.deletions`)
 		if before == int64(partitions*segments) {
 			break // the replicas have finished, so no further deletion will follow
 		}
-		require.Eventually(t, func() bool { return b.count(`SELECT count(*) FROM public.deletions`) > before }, timeout, time.Millisecond)
-		terminated += b.count(terminateLeader)
+		require.Eventually(t, func() bool { return b.Count(`SELECT count(*) FROM public.deletions`) > before }, timeout, time.Millisecond)
+		terminated += b.Count(terminateLeader)
 	}
-	require.Eventually(t, func() bool { return b.count(`SELECT count(*) FROM queen.log_segments`) == 0 }, timeout, 200*time.Millisecond)
+	require.Eventually(t, func() bool { return b.Count(`SELECT count(*) FROM queen.log_segments`) == 0 }, timeout, 200*time.Millisecond)
 	stop()
-	require.Zero(t, b.count(`SELECT count(*) FROM public.deletions WHERE NOT held`), "a session deleted without the lock")
-	require.EqualValues(t, partitions*segments, b.count(`SELECT count(*) FROM public.deletions`))
-	require.EqualValues(t, 10*partitions*segments, b.count(`SELECT sum(messages_deleted) FROM queen.retention_history`), "each once")
+	require.Zero(t, b.Count(`SELECT count(*) FROM public.deletions WHERE NOT held`), "a session deleted without the lock")
+	require.EqualValues(t, partitions*segments, b.Count(`SELECT count(*) FROM public.deletions`))
+	require.EqualValues(t, 10*partitions*segments, b.Count(`SELECT sum(messages_deleted) FROM queen.retention_history`), "each once")
 }
 
 // The test terminates the leader's connection in mid-pass. The standby must run the next pass.
@@ -443,7 +385,7 @@ func TestFailoverWithinAnInterval(t *testing.T) {
 	t.Parallel()
 	interval := longtest.Pick(100*time.Millisecond, time.Second)
 	b := setup(t)
-	leader, err := b.store.Maintenance(t.Context())
+	leader, err := b.calls.Session(t.Context())
 	require.NoError(t, err)
 	defer leader.Close(context.WithoutCancel(t.Context()))
 	got, err := leader.TryLock(t.Context())
@@ -454,7 +396,7 @@ func TestFailoverWithinAnInterval(t *testing.T) {
 	require.Eventually(t, func() bool { return len(b.trace.of("pg_try_advisory_lock")) >= 3 }, timeout, 10*time.Millisecond)
 	require.Empty(t, b.trace.of("log_retention_plan_v2"))
 	cut := time.Now()
-	require.EqualValues(t, 1, b.count(terminateLeader))
+	require.EqualValues(t, 1, b.Count(terminateLeader))
 	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v2")) > 0 }, timeout, 10*time.Millisecond)
 	took := b.trace.of("log_retention_plan_v2")[0].at.Sub(cut)
 	if longtest.Enabled() {
@@ -470,7 +412,7 @@ func TestSilentLeaderIsReplaced(t *testing.T) {
 	t.Parallel()
 	longtest.Skip(t) // waits for the server's idle timeout of ten seconds
 	b := setup(t)
-	leader, err := b.store.Maintenance(t.Context())
+	leader, err := b.calls.Session(t.Context())
 	require.NoError(t, err)
 	defer leader.Close(context.WithoutCancel(t.Context()))
 	got, err := leader.TryLock(t.Context())
@@ -484,7 +426,7 @@ func TestSilentLeaderIsReplaced(t *testing.T) {
 func TestEvictionIsOnTimeOnADatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.configure("q", `{"maxWaitTimeSeconds": 1}`)
+	b.Configure("q", `{"maxWaitTimeSeconds": 1}`)
 	stop := b.run(1, retention.Config{Interval: 2 * time.Second})
 	defer stop()
 	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v2")) > 0 }, timeout, 10*time.Millisecond)

@@ -6,11 +6,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/queenmq/queen/services/internal/config"
 )
 
 // Passes returns a function that runs the next pass as Run would, without waiting for it.
-func (r *Retention) Passes(t *testing.T) func() (Report, error) {
+func (r *Retention) Passes(t testing.TB) func() (Report, error) {
 	t.Helper()
 	l := r.newLeader()
 	t.Cleanup(func() { l.close(t.Context()) })
@@ -18,7 +20,7 @@ func (r *Retention) Passes(t *testing.T) func() (Report, error) {
 }
 
 // OrDefaults replaces each zero number of c by the default of its variable.
-func OrDefaults(t *testing.T, c Config) Config {
+func OrDefaults(t testing.TB, c Config) Config {
 	t.Helper()
 	var d Config
 	require.NoError(t, config.Load(&d))
@@ -26,3 +28,9 @@ func OrDefaults(t *testing.T, c Config) Config {
 	c.CleanupDays, c.MetricsDays = cmp.Or(c.CleanupDays, d.CleanupDays), cmp.Or(c.MetricsDays, d.MetricsDays)
 	return c
 }
+
+// Conn returns the connection of the session.
+func (m *Session) Conn() *pgx.Conn { return m.conn }
+
+// TimedOut exports timedOut.
+var TimedOut = timedOut

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"log/slog"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -18,12 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
-	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
-
-func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 
 var (
 	errLost   = errors.New("connection lost")
@@ -211,7 +206,7 @@ func (s *fakeSession) TryLock(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	s.db.holder = s
-	s.waits = store.StepLockWait
+	s.waits = StepLockWait
 	return true, nil
 }
 
@@ -225,14 +220,14 @@ func (s *fakeSession) Unlock(ctx context.Context) error {
 	return nil
 }
 
-func (s *fakeSession) Plan(ctx context.Context) (store.Plan, error) {
+func (s *fakeSession) Plan(ctx context.Context) (Plan, error) {
 	if err := s.enter(ctx, "Plan", uuid.Nil); err != nil {
-		return store.Plan{}, err
+		return Plan{}, err
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
 	now := time.Now()
-	plan := store.Plan{Now: now}
+	plan := Plan{Now: now}
 	cutoff := func(age time.Duration) *time.Time {
 		if age == 0 {
 			return nil
@@ -241,7 +236,7 @@ func (s *fakeSession) Plan(ctx context.Context) (store.Plan, error) {
 		return &at
 	}
 	for _, q := range s.db.queues {
-		p := store.QueuePlan{
+		p := QueuePlan{
 			Queue: q.id, Name: q.name, All: cutoff(q.all), Completed: cutoff(q.completed),
 			Txns: cutoff(max(q.txns, 15*time.Minute)), MaxWait: cutoff(q.maxWait),
 		}
@@ -270,7 +265,7 @@ func oldest(at []time.Time) time.Time {
 }
 
 // liveCutoff is the later cutoff of the two rules.
-func liveCutoff(q store.QueuePlan) (at time.Time) {
+func liveCutoff(q QueuePlan) (at time.Time) {
 	if q.All != nil {
 		at = *q.All
 	}
@@ -281,23 +276,23 @@ func liveCutoff(q store.QueuePlan) (at time.Time) {
 }
 
 // page returns the partitions in a key range, ordered by the time that at returns.
-func (s *fakeSession) page(q store.QueuePlan, after, until store.LaneKey, limit int, cutoff time.Time,
+func (s *fakeSession) page(q QueuePlan, after, until PartitionKey, limit int, cutoff time.Time,
 	at func(*fakePartition) time.Time, due func(*fakePartition) bool,
-) (p store.Page) {
+) (p Page) {
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
 	type keyed struct {
-		key       store.LaneKey
+		key       PartitionKey
 		partition *fakePartition
 	}
 	var partitions []keyed
 	for _, fq := range s.db.queues {
 		for _, l := range fq.partitions {
-			key := store.LaneKey{At: at(l), ID: l.id}
+			key := PartitionKey{At: at(l), ID: l.id}
 			if fq.id != q.Queue || key.At.IsZero() || !key.At.Before(cutoff) || !before(after, key) {
 				continue
 			}
-			if until != (store.LaneKey{}) && before(until, key) {
+			if until != (PartitionKey{}) && before(until, key) {
 				continue
 			}
 			partitions = append(partitions, keyed{key, l})
@@ -325,27 +320,27 @@ func live(l *fakePartition) time.Time    { return oldest(l.segments) }
 func sidecar(l *fakePartition) time.Time { return oldest(l.txns) }
 func always(*fakePartition) bool         { return true }
 
-func (s *fakeSession) RetentionPage(ctx context.Context, q store.QueuePlan, after, until store.LaneKey, limit int) (store.Page, error) {
+func (s *fakeSession) RetentionPage(ctx context.Context, q QueuePlan, after, until PartitionKey, limit int) (Page, error) {
 	if err := s.enter(ctx, "RetentionPage", uuid.Nil); err != nil {
-		return store.Page{}, err
+		return Page{}, err
 	}
 	return s.page(q, after, until, limit, liveCutoff(q), live, func(l *fakePartition) bool {
 		return q.All != nil && live(l).Before(*q.All) || q.Completed != nil && (l.consumed > 0 || l.half)
 	}), nil
 }
 
-func (s *fakeSession) TxnsPage(ctx context.Context, q store.QueuePlan, after store.LaneKey, limit int) (store.Page, error) {
+func (s *fakeSession) TxnsPage(ctx context.Context, q QueuePlan, after PartitionKey, limit int) (Page, error) {
 	if err := s.enter(ctx, "TxnsPage", uuid.Nil); err != nil {
-		return store.Page{}, err
+		return Page{}, err
 	}
-	return s.page(q, after, store.LaneKey{}, limit, *q.Txns, sidecar, always), nil
+	return s.page(q, after, PartitionKey{}, limit, *q.Txns, sidecar, always), nil
 }
 
-func (s *fakeSession) EvictPage(ctx context.Context, q store.QueuePlan, after store.LaneKey, limit int) (store.Page, error) {
+func (s *fakeSession) EvictPage(ctx context.Context, q QueuePlan, after PartitionKey, limit int) (Page, error) {
 	if err := s.enter(ctx, "EvictPage", uuid.Nil); err != nil {
-		return store.Page{}, err
+		return Page{}, err
 	}
-	return s.page(q, after, store.LaneKey{}, limit, *q.MaxWait, live, always), nil
+	return s.page(q, after, PartitionKey{}, limit, *q.MaxWait, live, always), nil
 }
 
 // lockPartition begins a step: it finds the partition and waits for its lock.
@@ -384,51 +379,51 @@ func cut(from []time.Time, rows int, may func(i int, at time.Time) bool) (n int)
 	return n
 }
 
-func (s *fakeSession) RetentionStep(ctx context.Context, pid uuid.UUID, all, completed *time.Time, rows int) (store.Step, error) {
+func (s *fakeSession) RetentionStep(ctx context.Context, pid uuid.UUID, all, completed *time.Time, rows int) (Step, error) {
 	return s.cutSegments(ctx, "RetentionStep", pid, all, completed, rows)
 }
 
-func (s *fakeSession) EvictStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (store.Step, error) {
+func (s *fakeSession) EvictStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (Step, error) {
 	return s.cutSegments(ctx, "EvictStep", pid, &cutoff, nil, rows)
 }
 
-func (s *fakeSession) cutSegments(ctx context.Context, name string, pid uuid.UUID, all, completed *time.Time, rows int) (store.Step, error) {
+func (s *fakeSession) cutSegments(ctx context.Context, name string, pid uuid.UUID, all, completed *time.Time, rows int) (Step, error) {
 	l, err := s.lockPartition(ctx, name, pid)
 	if err != nil {
-		return store.Step{}, err
+		return Step{}, err
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
 	return l.cutSegments(all, completed, rows), nil
 }
 
-func (l *fakePartition) cutSegments(all, completed *time.Time, rows int) store.Step {
+func (l *fakePartition) cutSegments(all, completed *time.Time, rows int) Step {
 	n := cut(l.segments, rows, func(i int, at time.Time) bool {
 		return all != nil && at.Before(*all) || completed != nil && at.Before(*completed) && i < l.consumed
 	})
 	l.segments = l.segments[n:]
 	l.consumed = max(l.consumed-n, min(l.consumed, 0))
-	return store.Step{Deleted: int64(n), Messages: 10 * int64(n), Bytes: 100 * int64(n), Done: n < rows}
+	return Step{Deleted: int64(n), Messages: 10 * int64(n), Bytes: 100 * int64(n), Done: n < rows}
 }
 
 func (s *fakeSession) SharedRetentionStep(
 	ctx context.Context, _ uuid.UUID, pids []uuid.UUID, all, completed *time.Time, rows int,
-) (store.SharedStep, error) {
-	return s.shared(ctx, "SharedRetentionStep", pids, rows, func(l *fakePartition, rows int) store.Step { return l.cutSegments(all, completed, rows) })
+) (SharedStep, error) {
+	return s.shared(ctx, "SharedRetentionStep", pids, rows, func(l *fakePartition, rows int) Step { return l.cutSegments(all, completed, rows) })
 }
 
-func (s *fakeSession) SharedEvictStep(ctx context.Context, _ uuid.UUID, pids []uuid.UUID, cutoff time.Time, rows int) (store.SharedStep, error) {
-	return s.shared(ctx, "SharedEvictStep", pids, rows, func(l *fakePartition, rows int) store.Step { return l.cutSegments(&cutoff, nil, rows) })
+func (s *fakeSession) SharedEvictStep(ctx context.Context, _ uuid.UUID, pids []uuid.UUID, cutoff time.Time, rows int) (SharedStep, error) {
+	return s.shared(ctx, "SharedEvictStep", pids, rows, func(l *fakePartition, rows int) Step { return l.cutSegments(&cutoff, nil, rows) })
 }
 
-func (s *fakeSession) SharedTxnsStep(ctx context.Context, pids []uuid.UUID, cutoff time.Time, rows int) (store.SharedStep, error) {
-	return s.shared(ctx, "SharedTxnsStep", pids, rows, func(l *fakePartition, rows int) store.Step { return l.cutTxns(cutoff, rows) })
+func (s *fakeSession) SharedTxnsStep(ctx context.Context, pids []uuid.UUID, cutoff time.Time, rows int) (SharedStep, error) {
+	return s.shared(ctx, "SharedTxnsStep", pids, rows, func(l *fakePartition, rows int) Step { return l.cutTxns(cutoff, rows) })
 }
 
 // shared runs a shared step. It tries step on a copy of each partition, and keeps the copy if it fits.
 func (s *fakeSession) shared(
-	ctx context.Context, name string, pids []uuid.UUID, rows int, step func(l *fakePartition, rows int) store.Step,
-) (out store.SharedStep, err error) {
+	ctx context.Context, name string, pids []uuid.UUID, rows int, step func(l *fakePartition, rows int) Step,
+) (out SharedStep, err error) {
 	if err := s.enter(ctx, name, pids[0]); err != nil {
 		return out, err
 	}
@@ -462,20 +457,20 @@ func (s *fakeSession) shared(
 	return out, nil
 }
 
-func (s *fakeSession) TxnsStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (store.Step, error) {
+func (s *fakeSession) TxnsStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (Step, error) {
 	l, err := s.lockPartition(ctx, "TxnsStep", pid)
 	if err != nil {
-		return store.Step{}, err
+		return Step{}, err
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
 	return l.cutTxns(cutoff, rows), nil
 }
 
-func (l *fakePartition) cutTxns(cutoff time.Time, rows int) store.Step {
+func (l *fakePartition) cutTxns(cutoff time.Time, rows int) Step {
 	n := cut(l.txns, rows, func(_ int, at time.Time) bool { return at.Before(cutoff) })
 	l.txns = l.txns[n:]
-	return store.Step{Deleted: int64(n), Done: n < rows}
+	return Step{Deleted: int64(n), Done: n < rows}
 }
 
 func (s *fakeSession) NextEviction(ctx context.Context) (next *time.Duration, err error) {
@@ -497,9 +492,9 @@ func (s *fakeSession) NextEviction(ctx context.Context) (next *time.Duration, er
 	return next, nil
 }
 
-func (s *fakeSession) Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (store.Forecast, error) {
+func (s *fakeSession) Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (Forecast, error) {
 	if err := s.enter(ctx, "Forecast", pid); err != nil {
-		return store.Forecast{}, err
+		return Forecast{}, err
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
@@ -507,7 +502,7 @@ func (s *fakeSession) Forecast(ctx context.Context, pid uuid.UUID, all, complete
 	n := cut(l.segments, len(l.segments), func(i int, at time.Time) bool {
 		return all != nil && at.Before(*all) || completed != nil && at.Before(*completed) && i < l.consumed
 	})
-	return store.Forecast{Segments: int64(n), Messages: 10 * int64(n), Bytes: 100 * int64(n)}, nil
+	return Forecast{Segments: int64(n), Messages: 10 * int64(n), Bytes: 100 * int64(n)}, nil
 }
 
 func (s *fakeSession) ForecastTxns(ctx context.Context, pid uuid.UUID, cutoff time.Time) (int64, error) {
@@ -520,15 +515,15 @@ func (s *fakeSession) ForecastTxns(ctx context.Context, pid uuid.UUID, cutoff ti
 	return int64(cut(l.txns, len(l.txns), func(_ int, at time.Time) bool { return at.Before(cutoff) })), nil
 }
 
-func (s *fakeSession) ForecastCleanup(ctx context.Context, _ time.Time, after store.LaneKey, rows int) (store.Cleanup, error) {
+func (s *fakeSession) ForecastCleanup(ctx context.Context, _ time.Time, after PartitionKey, rows int) (Cleanup, error) {
 	if err := s.enter(ctx, "ForecastCleanup", after.ID); err != nil {
-		return store.Cleanup{}, err
+		return Cleanup{}, err
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
 	n := min(s.db.dead-int64(partitionNumber(after.ID)), int64(rows))
-	last := store.LaneKey{ID: numbered(partitionNumber(after.ID) + int(n))}
-	return store.Cleanup{Deleted: n, Examined: int(n), Last: last, Done: n < int64(rows)}, nil
+	last := PartitionKey{ID: numbered(partitionNumber(after.ID) + int(n))}
+	return Cleanup{Deleted: n, Examined: int(n), Last: last, Done: n < int64(rows)}, nil
 }
 
 func (s *fakeSession) ForecastMetrics(ctx context.Context, _ time.Time) (int64, error) {
@@ -540,16 +535,16 @@ func (s *fakeSession) ForecastMetrics(ctx context.Context, _ time.Time) (int64, 
 	return s.db.metrics, nil
 }
 
-func (s *fakeSession) CleanupStep(ctx context.Context, _ time.Time, after store.LaneKey, rows int) (store.Cleanup, error) {
+func (s *fakeSession) CleanupStep(ctx context.Context, _ time.Time, after PartitionKey, rows int) (Cleanup, error) {
 	if err := s.enter(ctx, "CleanupStep", after.ID); err != nil {
-		return store.Cleanup{}, err
+		return Cleanup{}, err
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
 	n := min(s.db.dead, int64(rows))
 	s.db.dead -= n
-	last := store.LaneKey{ID: numbered(partitionNumber(after.ID) + int(n))}
-	return store.Cleanup{Deleted: n, Examined: int(n), Last: last, Done: n < int64(rows)}, nil
+	last := PartitionKey{ID: numbered(partitionNumber(after.ID) + int(n))}
+	return Cleanup{Deleted: n, Examined: int(n), Last: last, Done: n < int64(rows)}, nil
 }
 
 func (s *fakeSession) PurgeMetrics(ctx context.Context, _ time.Time, rows int) (int64, error) {
@@ -570,13 +565,13 @@ func (*fakeSession) ForecastDeletion(context.Context) (int64, int64, error)     
 func (*fakeSession) ExpireTraces(context.Context, time.Time, int) (int64, error) { return 0, nil }
 func (*fakeSession) ForecastTraces(context.Context, time.Time) (int64, error)    { return 0, nil }
 
-func (s *fakeSession) WalkStep(ctx context.Context, after uuid.UUID, limit int, deep bool) (store.Walk, error) {
+func (s *fakeSession) WalkStep(ctx context.Context, after uuid.UUID, limit int, deep bool) (Walk, error) {
 	name := "WalkStep"
 	if deep {
 		name = "WalkStep deep"
 	}
 	if err := s.enter(ctx, name, after); err != nil {
-		return store.Walk{}, err
+		return Walk{}, err
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
@@ -585,7 +580,7 @@ func (s *fakeSession) WalkStep(ctx context.Context, after uuid.UUID, limit int, 
 		n = min(limit, s.db.wrong)
 		s.db.wrong -= n
 	}
-	return store.Walk{Last: numbered(partitionNumber(after) + limit), Examined: limit, Repaired: n, End: end}, nil
+	return Walk{Last: numbered(partitionNumber(after) + limit), Examined: limit, Repaired: n, End: end}, nil
 }
 
 func (s *fakeSession) ClockDue(ctx context.Context, name string, every time.Duration) (bool, error) {

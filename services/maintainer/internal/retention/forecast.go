@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // DryRun reports what a pass would delete if it had unlimited time and the cleanup were due. It
@@ -66,10 +64,10 @@ func (f *forecast) run(ctx context.Context, report *Report) error {
 }
 
 // partitionForecast returns what the steps would delete from one partition.
-type partitionForecast func(ctx context.Context, q store.QueuePlan, partition uuid.UUID) (store.Step, error)
+type partitionForecast func(ctx context.Context, q QueuePlan, partition uuid.UUID) (Step, error)
 
 // sweep forecasts a phase that iterates over partitions.
-func (f *forecast) sweep(plan store.Plan, partitions *partitionPhase, of partitionForecast) phaseFunc {
+func (f *forecast) sweep(plan Plan, partitions *partitionPhase, of partitionForecast) phaseFunc {
 	return func(ctx context.Context, out *Phase) error {
 		for _, q := range plan.Queues {
 			if !partitions.due(q) {
@@ -87,7 +85,7 @@ func (f *forecast) sweep(plan store.Plan, partitions *partitionPhase, of partiti
 // emptyPartitions forecasts the cleanup phase.
 func (f *forecast) emptyPartitions(cutoff time.Time) phaseFunc {
 	return func(ctx context.Context, out *Phase) error {
-		after := store.LaneKey{}
+		after := PartitionKey{}
 		for more := f.cfg.Cleanup; more; {
 			page, err := f.session.ForecastCleanup(ctx, cutoff, after, f.cfg.BatchSize)
 			if err != nil {
@@ -110,7 +108,7 @@ func (f *forecast) metricRows(cutoff time.Time) phaseFunc {
 }
 
 // queue adds up the forecasts for the partitions of one queue.
-func (f *forecast) queue(ctx context.Context, partitions *partitionPhase, q store.QueuePlan, of partitionForecast, out *Phase) error {
+func (f *forecast) queue(ctx context.Context, partitions *partitionPhase, q QueuePlan, of partitionForecast, out *Phase) error {
 	// Always use a full scan. With an unconsumedScan, a slow dry run would count a range again when its
 	// recheck became due.
 	scan, part := &fullScan{}, f.byQueue.of(q)
@@ -140,31 +138,31 @@ func (f *forecast) queue(ctx context.Context, partitions *partitionPhase, q stor
 	}
 }
 
-func (f *forecast) retained(ctx context.Context, q store.QueuePlan, partition uuid.UUID) (store.Step, error) {
+func (f *forecast) retained(ctx context.Context, q QueuePlan, partition uuid.UUID) (Step, error) {
 	return f.segments(ctx, partition, q.All, q.Completed)
 }
 
-func (f *forecast) purged(ctx context.Context, q store.QueuePlan, partition uuid.UUID) (store.Step, error) {
+func (f *forecast) purged(ctx context.Context, q QueuePlan, partition uuid.UUID) (Step, error) {
 	rows, err := f.session.ForecastTxns(ctx, partition, *q.Txns)
-	return store.Step{Deleted: rows}, err
+	return Step{Deleted: rows}, err
 }
 
 // evicted forecasts the eviction of one partition. It subtracts what retention would delete first,
 // because both delete from the start of the partition.
-func (f *forecast) evicted(ctx context.Context, q store.QueuePlan, partition uuid.UUID) (store.Step, error) {
+func (f *forecast) evicted(ctx context.Context, q QueuePlan, partition uuid.UUID) (Step, error) {
 	all, err := f.segments(ctx, partition, q.MaxWait, nil)
 	if err != nil || q.All == nil && q.Completed == nil {
 		return all, err
 	}
 	before, err := f.segments(ctx, partition, q.All, q.Completed)
-	return store.Step{
+	return Step{
 		Deleted:  max(0, all.Deleted-before.Deleted),
 		Messages: max(0, all.Messages-before.Messages),
 		Bytes:    max(0, all.Bytes-before.Bytes),
 	}, err
 }
 
-func (f *forecast) segments(ctx context.Context, partition uuid.UUID, all, completed *time.Time) (store.Step, error) {
+func (f *forecast) segments(ctx context.Context, partition uuid.UUID, all, completed *time.Time) (Step, error) {
 	c, err := f.session.Forecast(ctx, partition, all, completed)
-	return store.Step{Deleted: c.Segments, Messages: c.Messages, Bytes: c.Bytes}, err
+	return Step{Deleted: c.Segments, Messages: c.Messages, Bytes: c.Bytes}, err
 }

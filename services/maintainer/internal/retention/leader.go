@@ -10,7 +10,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/logging"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/worker/giveway"
 )
 
@@ -34,7 +33,7 @@ type leader struct {
 	// cleaning and rescanning are set while that work is unfinished, so that the next pass
 	// continues it regardless of the schedule. cleaned is the position of the cleanup.
 	cleaning, rescanning bool
-	cleaned              store.LaneKey
+	cleaned              PartitionKey
 
 	purgeErrors, releaseErrors logging.Quiet
 }
@@ -191,7 +190,7 @@ func (l *leader) scheduleEviction(ctx context.Context) error {
 }
 
 // unconsumedOf returns the unconsumed ranges of a queue.
-func (l *leader) unconsumedOf(q store.QueuePlan) *unconsumedPartitions {
+func (l *leader) unconsumedOf(q QueuePlan) *unconsumedPartitions {
 	h, ok := l.unconsumed[q.Queue]
 	if !ok {
 		h = &unconsumedPartitions{}
@@ -201,7 +200,7 @@ func (l *leader) unconsumedOf(q store.QueuePlan) *unconsumedPartitions {
 }
 
 // forget drops the unconsumed ranges of queues that have nothing due.
-func (l *leader) forget(plan store.Plan) {
+func (l *leader) forget(plan Plan) {
 	due := make(map[uuid.UUID]struct{}, len(plan.Queues))
 	for _, q := range plan.Queues {
 		if q.LiveDue {

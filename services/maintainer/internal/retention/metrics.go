@@ -10,7 +10,6 @@ import (
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/meters"
 	"github.com/queenmq/queen/services/internal/rates"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 type metrics struct {
@@ -116,7 +115,7 @@ func (m *metrics) leads(got bool) {
 	m.oldest.Store(unknown)
 }
 
-func (m *metrics) plan(p store.Plan) {
+func (m *metrics) plan(p Plan) {
 	var oldest int64
 	for _, q := range p.Queues {
 		oldest = max(oldest, int64(q.OldestDue))

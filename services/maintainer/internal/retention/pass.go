@@ -10,14 +10,12 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	semconv "go.opentelemetry.io/otel/semconv/v1.37.0"
 	"go.opentelemetry.io/otel/trace"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // pass is the state of one pass or one eviction-only run.
 type pass struct {
 	*leader
-	plan    store.Plan
+	plan    Plan
 	report  Report
 	byQueue queueTotals
 	failed  []error // errors that did not end the pass

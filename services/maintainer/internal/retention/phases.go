@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // retentionPhase deletes segments by the age rule and the consumed rule.
@@ -15,18 +13,18 @@ func (l *leader) retentionPhase() partitionPhase {
 	return partitionPhase{
 		name: PhaseRetention, leader: l, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(RecheckMin, RecheckMax),
 		throttle: l.newThrottle(),
-		due:      func(q store.QueuePlan) bool { return q.LiveDue },
-		scan:     func(q store.QueuePlan) scan { return newUnconsumedScan(l.unconsumedOf(q), q) },
-		page: func(ctx context.Context, q store.QueuePlan, s keyRange) (store.Page, error) {
+		due:      func(q QueuePlan) bool { return q.LiveDue },
+		scan:     func(q QueuePlan) scan { return newUnconsumedScan(l.unconsumedOf(q), q) },
+		page: func(ctx context.Context, q QueuePlan, s keyRange) (Page, error) {
 			return l.session.RetentionPage(ctx, q, s.after, s.until, pagePartitions)
 		},
-		step: func(ctx context.Context, q store.QueuePlan, partition uuid.UUID, rows int) (store.Step, error) {
+		step: func(ctx context.Context, q QueuePlan, partition uuid.UUID, rows int) (Step, error) {
 			return l.session.RetentionStep(ctx, partition, q.All, q.Completed, rows)
 		},
-		shared: func(ctx context.Context, q store.QueuePlan, partitions []uuid.UUID, rows int) (store.SharedStep, error) {
+		shared: func(ctx context.Context, q QueuePlan, partitions []uuid.UUID, rows int) (SharedStep, error) {
 			return l.session.SharedRetentionStep(ctx, q.Queue, partitions, q.All, q.Completed, rows)
 		},
-		record: func(p *Phase, q *Queue, s store.Step) {
+		record: func(p *Phase, q *Queue, s Step) {
 			p.segments(s)
 			q.Segments += s.Deleted
 			q.Messages += s.Messages
@@ -45,21 +43,21 @@ func (l *leader) txnsPhase() partitionPhase {
 	return partitionPhase{
 		name: PhaseTxns, leader: l, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(RecheckMin, RecheckMax),
 		throttle: l.newThrottle(),
-		due:      func(q store.QueuePlan) bool { return q.TxnsDue && q.Txns != nil },
-		scan:     func(store.QueuePlan) scan { return &fullScan{} },
-		page: func(ctx context.Context, q store.QueuePlan, s keyRange) (store.Page, error) {
+		due:      func(q QueuePlan) bool { return q.TxnsDue && q.Txns != nil },
+		scan:     func(QueuePlan) scan { return &fullScan{} },
+		page: func(ctx context.Context, q QueuePlan, s keyRange) (Page, error) {
 			if !l.single {
 				q.Txns = new(q.Txns.Add(-txnsDelay(l.planned.Sub(*q.Txns))))
 			}
 			return l.session.TxnsPage(ctx, q, s.after, pagePartitions)
 		},
-		step: func(ctx context.Context, q store.QueuePlan, partition uuid.UUID, rows int) (store.Step, error) {
+		step: func(ctx context.Context, q QueuePlan, partition uuid.UUID, rows int) (Step, error) {
 			return l.session.TxnsStep(ctx, partition, *q.Txns, rows)
 		},
-		shared: func(ctx context.Context, q store.QueuePlan, partitions []uuid.UUID, rows int) (store.SharedStep, error) {
+		shared: func(ctx context.Context, q QueuePlan, partitions []uuid.UUID, rows int) (SharedStep, error) {
 			return l.session.SharedTxnsStep(ctx, partitions, *q.Txns, rows)
 		},
-		record: func(p *Phase, q *Queue, s store.Step) {
+		record: func(p *Phase, q *Queue, s Step) {
 			p.Rows += s.Deleted
 			q.SidecarRows += s.Deleted
 		},
@@ -71,25 +69,25 @@ func (l *leader) txnsPhase() partitionPhase {
 func (l *leader) evictionPhase() partitionPhase {
 	return partitionPhase{
 		name: PhaseEviction, leader: l, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(EvictPause, EvictRecheckMax),
-		due:  func(q store.QueuePlan) bool { return q.EvictDue && q.MaxWait != nil },
-		scan: func(store.QueuePlan) scan { return &fullScan{} },
-		page: func(ctx context.Context, q store.QueuePlan, s keyRange) (store.Page, error) {
+		due:  func(q QueuePlan) bool { return q.EvictDue && q.MaxWait != nil },
+		scan: func(QueuePlan) scan { return &fullScan{} },
+		page: func(ctx context.Context, q QueuePlan, s keyRange) (Page, error) {
 			return l.session.EvictPage(ctx, q, s.after, pagePartitions)
 		},
-		step: func(ctx context.Context, q store.QueuePlan, partition uuid.UUID, rows int) (store.Step, error) {
+		step: func(ctx context.Context, q QueuePlan, partition uuid.UUID, rows int) (Step, error) {
 			return l.session.EvictStep(ctx, partition, *q.MaxWait, rows)
 		},
-		shared: func(ctx context.Context, q store.QueuePlan, partitions []uuid.UUID, rows int) (store.SharedStep, error) {
+		shared: func(ctx context.Context, q QueuePlan, partitions []uuid.UUID, rows int) (SharedStep, error) {
 			return l.session.SharedEvictStep(ctx, q.Queue, partitions, *q.MaxWait, rows)
 		},
-		record: func(p *Phase, q *Queue, s store.Step) {
+		record: func(p *Phase, q *Queue, s Step) {
 			p.segments(s)
 			q.Evicted += s.Messages
 		},
 	}
 }
 
-func (p *Phase) segments(s store.Step) {
+func (p *Phase) segments(s Step) {
 	p.Segments += s.Deleted
 	p.Messages += s.Messages
 	p.Bytes += s.Bytes

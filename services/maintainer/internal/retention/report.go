@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // These are the phase names, in execution order.
@@ -92,7 +90,7 @@ func (p *Phase) add(other Phase) {
 // queueTotals collects the per-queue results during a pass.
 type queueTotals map[uuid.UUID]*Queue
 
-func (t queueTotals) of(q store.QueuePlan) *Queue {
+func (t queueTotals) of(q QueuePlan) *Queue {
 	part, ok := t[q.Queue]
 	if !ok {
 		part = &Queue{ID: q.Queue, Name: q.Name}

@@ -12,12 +12,12 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/queenmq/queen/services/internal/lifecycle"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/pgdb"
 )
 
 // Deps are the dependencies of a Retention.
 type Deps struct {
-	Store   *store.Store
+	DB      *pgdb.DB
 	Log     *slog.Logger
 	Meter   metric.Meter
 	Tracers trace.TracerProvider // nil disables tracing
@@ -36,7 +36,8 @@ type Retention struct {
 
 // New returns a Retention. It does not connect to the database.
 func New(cfg Config, deps Deps) *Retention {
-	return newRetention(cfg, deps, sessions(deps.Store), deps.Store.LedLatestCycle)
+	db := Database{deps.DB}
+	return newRetention(cfg, deps, sessions(db), db.LedLatestCycle)
 }
 
 func newRetention(cfg Config, deps Deps, open opener, led leaderCheck) *Retention {

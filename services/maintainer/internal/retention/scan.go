@@ -6,13 +6,11 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // keyRange is a range of a queue's partitions in page order, from after (exclusive) to until
 // (inclusive). A zero after means the beginning, and a zero until means the cutoff.
-type keyRange struct{ after, until store.LaneKey }
+type keyRange struct{ after, until PartitionKey }
 
 // scan selects the pages of one queue that a pass reads.
 type scan interface {
@@ -21,20 +19,20 @@ type scan interface {
 	next() (keyRange, bool)
 	// seen advances the scan past a fully processed page. unconsumed is the number of its partitions that
 	// remain due but could not be deleted.
-	seen(page store.Page, unconsumed int)
+	seen(page Page, unconsumed int)
 	// touched records a deletion in the current range.
 	touched()
 }
 
 // fullScan reads every due partition.
 type fullScan struct {
-	at   store.LaneKey
+	at   PartitionKey
 	done bool
 }
 
 func (s *fullScan) next() (keyRange, bool) { return keyRange{after: s.at}, !s.done }
 
-func (s *fullScan) seen(page store.Page, _ int) {
+func (s *fullScan) seen(page Page, _ int) {
 	s.at = page.Last
 	s.done = page.Examined < pagePartitions
 }
@@ -53,20 +51,20 @@ const (
 type unconsumedScan struct {
 	unconsumed *unconsumedPartitions
 	stage      int
-	afterAged  int           // the stage that follows aged
-	at         store.LaneKey // position reached in this stage
-	i          int           // index of the current range; negative if none
-	found      int           // unconsumed partitions found in the current range
+	afterAged  int          // the stage that follows aged
+	at         PartitionKey // position reached in this stage
+	i          int          // index of the current range; negative if none
+	found      int          // unconsumed partitions found in the current range
 }
 
-func newUnconsumedScan(unconsumed *unconsumedPartitions, q store.QueuePlan) *unconsumedScan {
+func newUnconsumedScan(unconsumed *unconsumedPartitions, q QueuePlan) *unconsumedScan {
 	c := &unconsumedScan{unconsumed: unconsumed, afterAged: fresh, i: -1}
 	if !consumes(q) {
 		unconsumed.ranges, c.afterAged = nil, done
 	}
 	if q.All == nil {
 		c.stage = c.afterAged
-		unconsumed.rebase(store.LaneKey{})
+		unconsumed.rebase(PartitionKey{})
 		return c
 	}
 	unconsumed.rebase(lastKeyAt(*q.All))
@@ -74,12 +72,12 @@ func newUnconsumedScan(unconsumed *unconsumedPartitions, q store.QueuePlan) *unc
 }
 
 // consumes reports whether the consumed rule can delete anything that the age rule cannot.
-func consumes(q store.QueuePlan) bool {
+func consumes(q QueuePlan) bool {
 	return q.Completed != nil && (q.All == nil || q.Completed.After(*q.All))
 }
 
 // lastKeyAt returns a key that sorts after every partition whose oldest segment has that time.
-func lastKeyAt(at time.Time) store.LaneKey { return store.LaneKey{At: at, ID: uuid.Max} }
+func lastKeyAt(at time.Time) PartitionKey { return PartitionKey{At: at, ID: uuid.Max} }
 
 func (c *unconsumedScan) next() (keyRange, bool) {
 	switch c.stage {
@@ -98,7 +96,7 @@ func (c *unconsumedScan) next() (keyRange, bool) {
 	return keyRange{}, false
 }
 
-func (c *unconsumedScan) seen(page store.Page, unconsumed int) {
+func (c *unconsumedScan) seen(page Page, unconsumed int) {
 	c.at = page.Last
 	end := page.Examined < pagePartitions
 	switch c.stage {
@@ -120,7 +118,7 @@ func (c *unconsumedScan) seen(page store.Page, unconsumed int) {
 // leave moves on to the next stage or range if the page was the last one.
 func (c *unconsumedScan) leave(end bool, next int) {
 	if end {
-		c.stage, c.at = next, store.LaneKey{}
+		c.stage, c.at = next, PartitionKey{}
 	}
 }
 
@@ -131,14 +129,14 @@ func (c *unconsumedScan) touched() {
 }
 
 // before compares keys in page order. Like PostgreSQL, it compares UUIDs bytewise.
-func before(a, b store.LaneKey) bool {
+func before(a, b PartitionKey) bool {
 	if !a.At.Equal(b.At) {
 		return a.At.Before(b.At)
 	}
 	return bytes.Compare(a.ID[:], b.ID[:]) < 0
 }
 
-func later(a, b store.LaneKey) store.LaneKey {
+func later(a, b PartitionKey) PartitionKey {
 	if before(b, a) {
 		return a
 	}
@@ -148,7 +146,7 @@ func later(a, b store.LaneKey) store.LaneKey {
 // unconsumedRange is a range of a queue's partitions in which some were due but unconsumed at the last check.
 // It begins where the previous range ends.
 type unconsumedRange struct {
-	to         store.LaneKey
+	to         PartitionKey
 	partitions int // number of unconsumed partitions; at most about pagePartitions
 	delay      time.Duration
 	next       time.Time // time of the next check
@@ -157,13 +155,13 @@ type unconsumedRange struct {
 // unconsumedPartitions holds the ranges of one queue. They have no gaps, so a partition whose watermark
 // was repaired falls either into a range or after all of them, and is found in both cases.
 type unconsumedPartitions struct {
-	floor  store.LaneKey // where the first range begins
+	floor  PartitionKey // where the first range begins
 	ranges []unconsumedRange
 }
 
 // rebase moves the floor and drops the ranges below it, since those partitions are checked in every
 // pass.
-func (h *unconsumedPartitions) rebase(floor store.LaneKey) {
+func (h *unconsumedPartitions) rebase(floor PartitionKey) {
 	h.floor = floor
 	below := slices.IndexFunc(h.ranges, func(r unconsumedRange) bool { return before(floor, r.to) })
 	if below < 0 {
@@ -173,9 +171,9 @@ func (h *unconsumedPartitions) rebase(floor store.LaneKey) {
 }
 
 // top returns the key at which the fresh partitions begin.
-func (h *unconsumedPartitions) top() store.LaneKey { return h.from(len(h.ranges)) }
+func (h *unconsumedPartitions) top() PartitionKey { return h.from(len(h.ranges)) }
 
-func (h *unconsumedPartitions) from(i int) store.LaneKey {
+func (h *unconsumedPartitions) from(i int) PartitionKey {
 	if i == 0 {
 		return h.floor
 	}
@@ -195,7 +193,7 @@ func (h *unconsumedPartitions) due(now time.Time) int {
 }
 
 // add appends a range after all others.
-func (h *unconsumedPartitions) add(to store.LaneKey, partitions int, now time.Time) {
+func (h *unconsumedPartitions) add(to PartitionKey, partitions int, now time.Time) {
 	if partitions == 0 {
 		return
 	}

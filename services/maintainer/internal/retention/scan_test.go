@@ -10,8 +10,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 func TestUnconsumedPartitionChecksBackOff(t *testing.T) {
@@ -178,8 +176,8 @@ func TestConsumedRuleLongerThanAgeRuleHoldsNothing(t *testing.T) {
 }
 
 // key returns the page key for n seconds after the epoch.
-func key(n int) store.LaneKey {
-	return store.LaneKey{At: time.Unix(int64(n), 0), ID: numbered(n)}
+func key(n int) PartitionKey {
+	return PartitionKey{At: time.Unix(int64(n), 0), ID: numbered(n)}
 }
 
 // Partitions appear and disappear at random. No due partition may go unchecked for much longer than
@@ -247,15 +245,15 @@ func simulateUnconsumed(passes []unconsumedPass) (problem string) {
 // checkUnconsumed simulates one pass over partitions that are all unconsumed.
 func checkUnconsumed(unconsumed *unconsumedPartitions, seen map[int]time.Time, cutoff int) {
 	now := time.Unix(int64(cutoff), 0)
-	scan := newUnconsumedScan(unconsumed, store.QueuePlan{Completed: &now})
+	scan := newUnconsumedScan(unconsumed, QueuePlan{Completed: &now})
 	for {
 		s, ok := scan.next()
 		if !ok {
 			return
 		}
-		var page store.Page
+		var page Page
 		for n := 0; n < cutoff && page.Examined < pagePartitions; n++ {
-			if _, due := seen[n]; !due || !before(s.after, key(n)) || s.until != (store.LaneKey{}) && before(s.until, key(n)) {
+			if _, due := seen[n]; !due || !before(s.after, key(n)) || s.until != (PartitionKey{}) && before(s.until, key(n)) {
 				continue
 			}
 			page.Examined, page.Last = page.Examined+1, key(n)
@@ -283,14 +281,14 @@ func TestNoRangeStarves(t *testing.T) {
 func hold(partitions int) *unconsumedPartitions {
 	h := &unconsumedPartitions{}
 	cutoff := time.Unix(int64(partitions), 0)
-	scan := newUnconsumedScan(h, store.QueuePlan{Completed: &cutoff})
+	scan := newUnconsumedScan(h, QueuePlan{Completed: &cutoff})
 	for at := 0; ; {
 		if _, ok := scan.next(); !ok {
 			return h
 		}
 		n := min(pagePartitions, partitions-at)
 		at += n
-		scan.seen(store.Page{Examined: n, Last: key(at)}, n)
+		scan.seen(Page{Examined: n, Last: key(at)}, n)
 	}
 }
 
@@ -317,7 +315,7 @@ func TestSmallRangesAreMerged(t *testing.T) {
 				h.settle(i, h.ranges[i].partitions, now)
 			}
 			total += 3
-			h.add(store.LaneKey{At: now, ID: uuid.Nil}, 3, now)
+			h.add(PartitionKey{At: now, ID: uuid.Nil}, 3, now)
 			time.Sleep(5 * time.Second)
 		}
 		require.EqualValues(t, total, h.count())

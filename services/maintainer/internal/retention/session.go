@@ -8,11 +8,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // session is the connection that holds the lock and runs all statements of a pass; see
-// store.MaintenanceSession.
+// Session.
 type session interface {
 	Close(ctx context.Context)
 	Closed() bool
@@ -22,20 +21,20 @@ type session interface {
 	SetLockWait(ctx context.Context, wait time.Duration) error
 	OthersAtWork(ctx context.Context) (bool, error)
 
-	Plan(ctx context.Context) (store.Plan, error)
-	RetentionPage(ctx context.Context, q store.QueuePlan, after, until store.LaneKey, limit int) (store.Page, error)
-	TxnsPage(ctx context.Context, q store.QueuePlan, after store.LaneKey, limit int) (store.Page, error)
-	EvictPage(ctx context.Context, q store.QueuePlan, after store.LaneKey, limit int) (store.Page, error)
-	RetentionStep(ctx context.Context, pid uuid.UUID, all, completed *time.Time, rows int) (store.Step, error)
-	TxnsStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (store.Step, error)
-	EvictStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (store.Step, error)
-	SharedRetentionStep(ctx context.Context, queue uuid.UUID, pids []uuid.UUID, all, completed *time.Time, rows int) (store.SharedStep, error)
-	SharedTxnsStep(ctx context.Context, pids []uuid.UUID, cutoff time.Time, rows int) (store.SharedStep, error)
-	SharedEvictStep(ctx context.Context, queue uuid.UUID, pids []uuid.UUID, cutoff time.Time, rows int) (store.SharedStep, error)
+	Plan(ctx context.Context) (Plan, error)
+	RetentionPage(ctx context.Context, q QueuePlan, after, until PartitionKey, limit int) (Page, error)
+	TxnsPage(ctx context.Context, q QueuePlan, after PartitionKey, limit int) (Page, error)
+	EvictPage(ctx context.Context, q QueuePlan, after PartitionKey, limit int) (Page, error)
+	RetentionStep(ctx context.Context, pid uuid.UUID, all, completed *time.Time, rows int) (Step, error)
+	TxnsStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (Step, error)
+	EvictStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (Step, error)
+	SharedRetentionStep(ctx context.Context, queue uuid.UUID, pids []uuid.UUID, all, completed *time.Time, rows int) (SharedStep, error)
+	SharedTxnsStep(ctx context.Context, pids []uuid.UUID, cutoff time.Time, rows int) (SharedStep, error)
+	SharedEvictStep(ctx context.Context, queue uuid.UUID, pids []uuid.UUID, cutoff time.Time, rows int) (SharedStep, error)
 	NextEviction(ctx context.Context) (*time.Duration, error)
-	Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (store.Forecast, error)
+	Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (Forecast, error)
 	ForecastTxns(ctx context.Context, pid uuid.UUID, cutoff time.Time) (int64, error)
-	ForecastCleanup(ctx context.Context, cutoff time.Time, after store.LaneKey, rows int) (store.Cleanup, error)
+	ForecastCleanup(ctx context.Context, cutoff time.Time, after PartitionKey, rows int) (Cleanup, error)
 	ForecastMetrics(ctx context.Context, cutoff time.Time) (int64, error)
 	ForecastDeletion(ctx context.Context) (queues, rows int64, err error)
 	ForecastTraces(ctx context.Context, cutoff time.Time) (int64, error)
@@ -43,9 +42,9 @@ type session interface {
 	DeletionStep(ctx context.Context, rows int) (int64, error)
 	ErasureStep(ctx context.Context, rows int) (int64, error)
 	ExpireTraces(ctx context.Context, cutoff time.Time, rows int) (int64, error)
-	CleanupStep(ctx context.Context, cutoff time.Time, after store.LaneKey, rows int) (store.Cleanup, error)
+	CleanupStep(ctx context.Context, cutoff time.Time, after PartitionKey, rows int) (Cleanup, error)
 	PurgeMetrics(ctx context.Context, cutoff time.Time, rows int) (int64, error)
-	WalkStep(ctx context.Context, after uuid.UUID, limit int, deep bool) (store.Walk, error)
+	WalkStep(ctx context.Context, after uuid.UUID, limit int, deep bool) (Walk, error)
 	ClockDue(ctx context.Context, name string, every time.Duration) (bool, error)
 	Position(ctx context.Context, name string) (uuid.UUID, error)
 	SetPosition(ctx context.Context, name string, id uuid.UUID) error
@@ -54,12 +53,12 @@ type session interface {
 // opener opens a session.
 type opener func(ctx context.Context) (session, error)
 
-// leaderCheck reports whether a replica led the latest pass; see store.Store.LedLatestCycle.
+// leaderCheck reports whether a replica led the latest pass; see Database.LedLatestCycle.
 type leaderCheck func(ctx context.Context, replica uuid.UUID) (bool, error)
 
-func sessions(s *store.Store) opener {
+func sessions(db Database) opener {
 	return func(ctx context.Context) (session, error) {
-		m, err := s.Maintenance(ctx)
+		m, err := db.Session(ctx)
 		if err != nil {
 			return nil, err // avoids a non-nil interface that holds a nil pointer
 		}
@@ -69,7 +68,7 @@ func sessions(s *store.Store) opener {
 
 // isTimeout reports whether the server cancelled a statement because of a lock or statement
 // timeout. Such a statement has no effect.
-func isTimeout(err error) bool { return sqlcall.Locked(err) || store.TimedOut(err) }
+func isTimeout(err error) bool { return sqlcall.Locked(err) || timedOut(err) }
 
 // ErrNotLeader reports that the pass was skipped because another replica holds the lock.
 var ErrNotLeader = errors.New("another replica holds the retention lock (737001)")

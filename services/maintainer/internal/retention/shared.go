@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // together runs a shared step on the partitions, and then the steps of those that need their own. later
@@ -33,7 +31,7 @@ func (s *sweep) together(ctx context.Context, v *queueState, partitions []uuid.U
 		v.skip[partition] = struct{}{}
 	}
 	v.width = nextWidth(v.width, len(partitions), len(step.Later))
-	s.stepped(ctx, v, store.Step{Deleted: step.Deleted, Messages: step.Messages, Bytes: step.Bytes}, took)
+	s.stepped(ctx, v, Step{Deleted: step.Deleted, Messages: step.Messages, Bytes: step.Bytes}, took)
 	whole, err = s.oneByOne(ctx, v, step.Alone, stop)
 	return step.Later, whole, err
 }
@@ -149,7 +147,7 @@ func (s *sweep) readQuiet(ctx context.Context, w *window) (due []uuid.UUID, owne
 }
 
 // quietStep runs one shared step with the cutoff of q, on partitions of any queues, and records its result.
-func (s *sweep) quietStep(ctx context.Context, q store.QueuePlan, partitions []uuid.UUID) (store.SharedStep, error) {
+func (s *sweep) quietStep(ctx context.Context, q QueuePlan, partitions []uuid.UUID) (SharedStep, error) {
 	began := time.Now()
 	stepCtx, end := traceStep(ctx, s.name+" shared step", partitionsKey.Int(len(partitions)))
 	step, err := s.shared(stepCtx, q, partitions, s.stepSize.rows)

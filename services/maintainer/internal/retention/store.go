@@ -1,4 +1,4 @@
-package store
+package retention
 
 import (
 	"context"
@@ -11,7 +11,11 @@ import (
 
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/worker/giveway"
 )
+
+// Database makes the database calls of retention. It is safe for concurrent use.
+type Database struct{ DB *pgdb.DB }
 
 // maintenanceLock is the session advisory lock that elects the retention leader.
 const maintenanceLock = 737001
@@ -34,31 +38,31 @@ const StepLockWait = time.Second
 // errNotHeld means that the lock was lost or never taken.
 var errNotHeld = errors.New("the maintenance lock is not held by this session")
 
-// MaintenanceSession is a dedicated connection on which the retention leader holds its lock and
+// Session is a dedicated connection on which the retention leader holds its lock and
 // runs all its statements. It is not safe for concurrent use.
-type MaintenanceSession struct {
+type Session struct {
 	db   *pgdb.DB
 	conn *pgx.Conn
 }
 
-// Maintenance opens a MaintenanceSession, which the caller closes.
-func (s *Store) Maintenance(ctx context.Context) (*MaintenanceSession, error) {
-	conn, err := s.db.Session(ctx)
+// Session opens a Session, which the caller closes.
+func (d Database) Session(ctx context.Context) (*Session, error) {
+	conn, err := d.DB.Session(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &MaintenanceSession{db: s.db, conn: conn}, nil
+	return &Session{db: d.DB, conn: conn}, nil
 }
 
 // Close ends the session and releases its locks.
-func (m *MaintenanceSession) Close(ctx context.Context) { _ = m.conn.Close(ctx) }
+func (m *Session) Close(ctx context.Context) { _ = m.conn.Close(ctx) }
 
 // Closed reports whether the connection, and therefore its lock, is gone.
-func (m *MaintenanceSession) Closed() bool { return m.conn.IsClosed() }
+func (m *Session) Closed() bool { return m.conn.IsClosed() }
 
 // SetLockWait sets how long later steps wait for a partition lock, in whole milliseconds. TryLock
 // resets it to StepLockWait.
-func (m *MaintenanceSession) SetLockWait(ctx context.Context, wait time.Duration) error {
+func (m *Session) SetLockWait(ctx context.Context, wait time.Duration) error {
 	var ignored string
 	return m.row(ctx, "limit lock waits", `SELECT set_config('lock_timeout', $1, FALSE)`,
 		[]any{strconv.FormatInt(max(1, wait.Milliseconds()), 10)}, &ignored)
@@ -66,14 +70,14 @@ func (m *MaintenanceSession) SetLockWait(ctx context.Context, wait time.Duration
 
 // OthersAtWork reports whether another session is running a statement in the database. A role that
 // cannot see other roles' sessions considers only its own.
-func (m *MaintenanceSession) OthersAtWork(ctx context.Context) (busy bool, err error) {
-	err = m.row(ctx, "look for others at work", atWork(`a.pid <> pg_backend_pid()`), nil, &busy)
+func (m *Session) OthersAtWork(ctx context.Context) (busy bool, err error) {
+	err = m.row(ctx, "look for others at work", giveway.Query(`a.pid <> pg_backend_pid()`), nil, &busy)
 	return busy, err
 }
 
 // TryLock takes the leader's lock if it is free. The same statement first sets the session
 // timeouts, so that a leader that is stopped right after taking the lock still loses it.
-func (m *MaintenanceSession) TryLock(ctx context.Context) (got bool, err error) {
+func (m *Session) TryLock(ctx context.Context) (got bool, err error) {
 	var ignored string
 	const try = `SELECT set_config('idle_session_timeout', $2, FALSE) || set_config('lock_timeout', $3, FALSE)
 		|| set_config('statement_timeout', $4, FALSE), pg_try_advisory_lock($1)`
@@ -85,7 +89,7 @@ func (m *MaintenanceSession) TryLock(ctx context.Context) (got bool, err error) 
 }
 
 // Unlock releases the lock. The session may stay open and idle until the next cycle.
-func (m *MaintenanceSession) Unlock(ctx context.Context) error {
+func (m *Session) Unlock(ctx context.Context) error {
 	var held bool
 	var ignored string
 	err := m.row(ctx, "release the maintenance lock",
@@ -97,15 +101,15 @@ func (m *MaintenanceSession) Unlock(ctx context.Context) error {
 }
 
 // do runs one statement under the session's timeout. The session remains usable after an error for
-// which Locked or TimedOut is true; any other error may have closed it.
-func (m *MaintenanceSession) do(ctx context.Context, name string, fn func(ctx context.Context) error) error {
+// which Locked or timedOut is true; any other error may have closed it.
+func (m *Session) do(ctx context.Context, name string, fn func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderStatementLimit+leaderGrace)
 	defer cancel()
 	return m.db.DoOn(ctx, m.conn, name, func(ctx context.Context, _ *pgx.Conn) error { return fn(ctx) })
 }
 
 // row runs a statement that returns exactly one row and scans it into dest.
-func (m *MaintenanceSession) row(ctx context.Context, name, call string, args []any, dest ...any) error {
+func (m *Session) row(ctx context.Context, name, call string, args []any, dest ...any) error {
 	return m.do(ctx, name, func(ctx context.Context) error {
 		return m.conn.QueryRow(ctx, call, args...).Scan(dest...)
 	})
@@ -116,33 +120,33 @@ func (m *MaintenanceSession) row(ctx context.Context, name, call string, args []
 const commitAsync = `set_config('synchronous_commit', 'off', TRUE)`
 
 // write is like row for a SELECT with side effects. It commits asynchronously.
-func (m *MaintenanceSession) write(ctx context.Context, name, call string, args []any, dest ...any) error {
+func (m *Session) write(ctx context.Context, name, call string, args []any, dest ...any) error {
 	return m.row(ctx, name, `SELECT step.* FROM `+commitAsync+`, (`+call+`) AS step`, args, dest...)
 }
 
 // DeletionStep removes some rows of a deleted queue and returns their number (deleted_queues_remove_v1).
 // The limit does not count the partitions that the step has emptied.
-func (m *MaintenanceSession) DeletionStep(ctx context.Context, rows int) (deleted int64, err error) {
+func (m *Session) DeletionStep(ctx context.Context, rows int) (deleted int64, err error) {
 	err = m.write(ctx, "deletion step", `SELECT queen.deleted_queues_remove_v1($1)`, []any{rows}, &deleted)
 	return deleted, err
 }
 
 // ForecastDeletion counts the deleted queues that still have rows, and those rows, apart from staged
 // ones (deleted_queues_forecast_v1).
-func (m *MaintenanceSession) ForecastDeletion(ctx context.Context) (queues, rows int64, err error) {
+func (m *Session) ForecastDeletion(ctx context.Context) (queues, rows int64, err error) {
 	err = m.row(ctx, "deletion forecast", `SELECT r_queues, r_rows FROM queen.deleted_queues_forecast_v1()`, nil, &queues, &rows)
 	return queues, rows, err
 }
 
 // ExpireTraces deletes up to rows traces from before the cutoff and returns their number
 // (traces_expire_v1).
-func (m *MaintenanceSession) ExpireTraces(ctx context.Context, cutoff time.Time, rows int) (deleted int64, err error) {
+func (m *Session) ExpireTraces(ctx context.Context, cutoff time.Time, rows int) (deleted int64, err error) {
 	err = m.write(ctx, "expire traces", `SELECT queen.traces_expire_v1($1, $2)`, []any{cutoff, rows}, &deleted)
 	return deleted, err
 }
 
 // ForecastTraces counts the traces from before the cutoff (traces_expire_forecast_v1).
-func (m *MaintenanceSession) ForecastTraces(ctx context.Context, cutoff time.Time) (rows int64, err error) {
+func (m *Session) ForecastTraces(ctx context.Context, cutoff time.Time) (rows int64, err error) {
 	err = m.row(ctx, "traces forecast", `SELECT queen.traces_expire_forecast_v1($1)`, []any{cutoff}, &rows)
 	return rows, err
 }
@@ -155,7 +159,7 @@ type Forecast struct {
 
 // Forecast returns how much retention would delete from a partition, without locking it
 // (log_retention_forecast_v1).
-func (m *MaintenanceSession) Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (Forecast, error) {
+func (m *Session) Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (Forecast, error) {
 	var f Forecast
 	var rule *string
 	err := m.row(ctx, "forecast", `SELECT r_segments, r_messages, r_bytes, r_rule FROM queen.log_retention_forecast_v1($1, $2, $3)`,
@@ -171,14 +175,14 @@ func (m *MaintenanceSession) Forecast(ctx context.Context, pid uuid.UUID, all, c
 
 // ForecastTxns returns how many sidecar rows a purge would delete from a partition
 // (log_txns_forecast_v1).
-func (m *MaintenanceSession) ForecastTxns(ctx context.Context, pid uuid.UUID, cutoff time.Time) (rows int64, err error) {
+func (m *Session) ForecastTxns(ctx context.Context, pid uuid.UUID, cutoff time.Time) (rows int64, err error) {
 	err = m.row(ctx, "sidecar forecast", `SELECT queen.log_txns_forecast_v1($1, $2)`, []any{pid, cutoff}, &rows)
 	return rows, err
 }
 
 // ForecastCleanup examines the same partitions as CleanupStep and returns how many it would delete
 // (log_cleanup_page_v1).
-func (m *MaintenanceSession) ForecastCleanup(ctx context.Context, cutoff time.Time, after LaneKey, rows int) (Cleanup, error) {
+func (m *Session) ForecastCleanup(ctx context.Context, cutoff time.Time, after PartitionKey, rows int) (Cleanup, error) {
 	var c Cleanup
 	var at *time.Time
 	var id *uuid.UUID
@@ -188,13 +192,13 @@ func (m *MaintenanceSession) ForecastCleanup(ctx context.Context, cutoff time.Ti
 	if err != nil {
 		return Cleanup{}, err
 	}
-	c.Last, c.Done = partitionKey(at, id), c.Examined < rows
+	c.Last, c.Done = keyOf(at, id), c.Examined < rows
 	return c, nil
 }
 
 // ForecastMetrics returns how many rows PurgeMetrics would delete without a limit
 // (metrics_purge_forecast_v1).
-func (m *MaintenanceSession) ForecastMetrics(ctx context.Context, cutoff time.Time) (rows int64, err error) {
+func (m *Session) ForecastMetrics(ctx context.Context, cutoff time.Time) (rows int64, err error) {
 	err = m.row(ctx, "metrics forecast", `SELECT queen.metrics_purge_forecast_v1($1)`, []any{cutoff}, &rows)
 	return rows, err
 }
@@ -204,7 +208,7 @@ const leaderKey = "maintenance_leader"
 
 // RecordLeader stores that replica leads the current cycle. It changes no row if the same replica
 // led the previous one.
-func (m *MaintenanceSession) RecordLeader(ctx context.Context, replica uuid.UUID) error {
+func (m *Session) RecordLeader(ctx context.Context, replica uuid.UUID) error {
 	return m.do(ctx, "record the leader", func(ctx context.Context) error {
 		// WHERE NOT EXISTS avoids the row lock that ON CONFLICT takes even if it updates nothing.
 		_, err := m.conn.Exec(ctx, `INSERT INTO queen.system_state (key, value) SELECT $1::TEXT, to_jsonb($2::TEXT)
@@ -215,8 +219,8 @@ func (m *MaintenanceSession) RecordLeader(ctx context.Context, replica uuid.UUID
 }
 
 // LedLatestCycle reports whether replica is the one that RecordLeader stored last.
-func (s *Store) LedLatestCycle(ctx context.Context, replica uuid.UUID) (led bool, err error) {
-	err = sqlcall.ForAll(s.db).Row(ctx, "read the leader", `SELECT EXISTS (SELECT FROM queen.system_state WHERE key = $1 AND value = to_jsonb($2::TEXT))`,
+func (d Database) LedLatestCycle(ctx context.Context, replica uuid.UUID) (led bool, err error) {
+	err = sqlcall.ForAll(d.DB).Row(ctx, "read the leader", `SELECT EXISTS (SELECT FROM queen.system_state WHERE key = $1 AND value = to_jsonb($2::TEXT))`,
 		[]any{leaderKey, replica.String()}, &led)
 	return led, err
 }

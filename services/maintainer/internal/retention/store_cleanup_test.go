@@ -1,4 +1,4 @@
-package store_test
+package retention_test
 
 import (
 	"context"
@@ -10,31 +10,32 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
+	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
 const day = 24 * time.Hour
 
 // dead creates a partition that a group has read and that has been empty and idle for 40 days.
-func (b *retentionBench) dead(queue, name string) uuid.UUID {
-	b.t.Helper()
-	pid := b.fill(queue, name, 10, 41*day)
+func (b *bench) dead(queue, name string) uuid.UUID {
+	b.T.Helper()
+	pid := b.Fill(queue, name, 10, 41*day)
 	b.step(pid, ago(day), nil, 10)
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, created_at) VALUES ($1, 'g', 9, now() - interval '41 days')`, pid)
-	b.exec(`UPDATE queen.log_partitions SET created_at = now() - interval '41 days', last_write_at = now() - interval '40 days' WHERE id = $1`, pid)
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, created_at) VALUES ($1, 'g', 9, now() - interval '41 days')`, pid)
+	b.Exec(`UPDATE queen.log_partitions SET created_at = now() - interval '41 days', last_write_at = now() - interval '40 days' WHERE id = $1`, pid)
 	return pid
 }
 
-func (b *retentionBench) cleanup(after store.LaneKey, rows int) store.Cleanup {
-	b.t.Helper()
-	c, err := b.m.CleanupStep(b.t.Context(), *ago(30 * day), after, rows)
-	require.NoError(b.t, err)
+func (b *bench) cleanup(after retention.PartitionKey, rows int) retention.Cleanup {
+	b.T.Helper()
+	c, err := b.m.CleanupStep(b.T.Context(), *ago(30 * day), after, rows)
+	require.NoError(b.T, err)
 	return c
 }
 
-func (b *retentionBench) exists(pid uuid.UUID) bool {
-	b.t.Helper()
-	return b.count(`SELECT count(*) FROM queen.log_partitions WHERE id = $1`, pid) == 1
+func (b *bench) exists(pid uuid.UUID) bool {
+	b.T.Helper()
+	return b.Count(`SELECT count(*) FROM queen.log_partitions WHERE id = $1`, pid) == 1
 }
 
 // This lists what does and does not keep an empty partition. The cutoff is 30 days.
@@ -66,16 +67,16 @@ func TestCleanupKeepsPartitionsInUse(t *testing.T) { //nolint:tparallel // the c
 		"a group that came before it":          {`INSERT INTO queen.log_consumers (partition_id, consumer_group, created_at) VALUES ($1, 'h', now() - interval '31 days')`, true},
 		"a group that only acks automatically": {`UPDATE queen.log_consumers SET total_consumed = 10, lease_acquired_at = NULL WHERE partition_id = $1`, true},
 	}
-	b := setupRetention(t)
+	b := setupLeader(t)
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			b := b.reset(t)
 			pid := b.dead("q", "p")
-			b.exec(tc.sql, pid)
+			b.Exec(tc.sql, pid)
 			var dead *bool
-			b.one([]any{&dead}, `SELECT queen.log_partition_dead_v1($1, now() - interval '30 days')`, pid)
+			b.One([]any{&dead}, `SELECT queen.log_partition_dead_v1($1, now() - interval '30 days')`, pid)
 			require.Equal(t, tc.goes, *dead)
-			c := b.cleanup(store.LaneKey{}, 10)
+			c := b.cleanup(retention.PartitionKey{}, 10)
 			require.Equal(t, !tc.goes, b.exists(pid))
 			require.Equal(t, tc.goes, c.Deleted == 1)
 			require.True(t, c.Done)
@@ -83,19 +84,19 @@ func TestCleanupKeepsPartitionsInUse(t *testing.T) { //nolint:tparallel // the c
 		t.Run(name+" with partitionIdleSeconds", func(t *testing.T) {
 			b := b.reset(t)
 			pid := b.dead("q", "p")
-			b.exec(tc.sql, pid)
-			b.configure("q", `{"partitionIdleSeconds":2592000}`, true)
-			_, err := b.m.CleanupStep(t.Context(), *ago(100 * day), store.LaneKey{}, 10)
+			b.Exec(tc.sql, pid)
+			b.Configure("q", `{"partitionIdleSeconds":2592000}`)
+			_, err := b.m.CleanupStep(t.Context(), *ago(100 * day), retention.PartitionKey{}, 10)
 			require.NoError(t, err)
 			require.Equal(t, !tc.goes, b.exists(pid))
 		})
 	}
-	require.Equal(t, int64(1), b.count(`SELECT count(*) WHERE queen.log_partition_dead_v1(gen_random_uuid(), now()) IS NULL`), "one that does not exist")
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) WHERE queen.log_partition_dead_v1(gen_random_uuid(), now()) IS NULL`), "one that does not exist")
 }
 
 func TestPartitionIdleSecondsReplacesTheDaysOfItsQueue(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	goes := map[uuid.UUID]bool{}
 	for i, c := range []struct {
 		options string
@@ -113,14 +114,14 @@ func TestPartitionIdleSecondsReplacesTheDaysOfItsQueue(t *testing.T) {
 		{`{"dedupWindowSeconds":5000000}`, 31 * day, false},
 	} {
 		queue := fmt.Sprint("q", i)
-		b.configure(queue, c.options, false)
+		b.Configure(queue, c.options)
 		for _, name := range []string{"a", "b", "c"} {
 			pid := b.dead(queue, name)
-			b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - $2::interval WHERE id = $1`, pid, c.idle)
+			b.Exec(`UPDATE queen.log_partitions SET last_write_at = now() - $2::interval WHERE id = $1`, pid, c.idle)
 			goes[pid] = c.goes
 		}
 	}
-	var c store.Cleanup
+	var c retention.Cleanup
 	examined := 0
 	for !c.Done {
 		c = b.cleanup(c.Last, 2)
@@ -130,51 +131,51 @@ func TestPartitionIdleSecondsReplacesTheDaysOfItsQueue(t *testing.T) {
 		require.Equal(t, !gone, b.exists(pid))
 	}
 	require.Equal(t, 3*7, examined, "each candidate once")
-	require.Equal(t, int64(3*3), b.count(`SELECT sum(partitions) FROM queen.retention_history WHERE retention_type = '__partition_deleted__' AND partition_id IS NULL`))
+	require.Equal(t, int64(3*3), b.Count(`SELECT sum(partitions) FROM queen.retention_history WHERE retention_type = '__partition_deleted__' AND partition_id IS NULL`))
 }
 
 // Cleanup deletes a partition with its cursors and sidecar rows and writes a history row. If a push
 // recreates the partition, it starts at offset 0.
 func TestACleanupLeavesNothingBehindButItsEvent(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	pid, other := b.dead("q", "p"), b.fill("q", "other", 10, time.Hour)
-	b.exec(`INSERT INTO queen.message_traces (partition_id, transaction_id) VALUES ($1, 't')`, pid)
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, pid))
-	require.Equal(t, int64(1), b.cleanup(store.LaneKey{}, 10).Deleted)
+	b := setupLeader(t)
+	pid, other := b.dead("q", "p"), b.Fill("q", "other", 10, time.Hour)
+	b.Exec(`INSERT INTO queen.message_traces (partition_id, transaction_id) VALUES ($1, 't')`, pid)
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, pid))
+	require.Equal(t, int64(1), b.cleanup(retention.PartitionKey{}, 10).Deleted)
 	for _, table := range []string{"log_txns", "log_consumers", "log_segments"} {
-		require.Zero(t, b.count(`SELECT count(*) FROM queen.`+table+` WHERE partition_id = $1`, pid), table)
+		require.Zero(t, b.Count(`SELECT count(*) FROM queen.`+table+` WHERE partition_id = $1`, pid), table)
 	}
 	require.Equal(t, []string{"retention 10", "__partition_deleted__ 0"}, b.events(pid))
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.message_traces WHERE partition_id = $1`, pid))
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.message_traces WHERE partition_id = $1`, pid))
 	require.True(t, b.exists(other))
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.queues`), "a queue is never removed")
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.queues`), "a queue is never removed")
 
-	v := b.queued(fresh("q", "p", 1))
+	v := b.Queued(sqltest.Fresh("q", "p", 1))
 	require.NotEqual(t, pid, v.PartitionID)
 	require.Zero(t, v.BaseOffset)
-	require.Zero(t, b.wrong())
+	require.Zero(t, b.WrongWatermarks())
 }
 
 // A step with a position examines one page, however many partitions must be kept. A call without a
 // position continues until it finds some to delete.
 func TestCleanupStepExaminesOnePage(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	var pids []uuid.UUID
 	for i := range 5 {
 		pids = append(pids, b.dead("q", fmt.Sprint("partition", i)))
-		b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - $2::int * interval '1 day' WHERE id = $1`, pids[i], 40-i/4)
+		b.Exec(`UPDATE queen.log_partitions SET last_write_at = now() - $2::int * interval '1 day' WHERE id = $1`, pids[i], 40-i/4)
 	}
 	vetoed, dead := pids[:4], pids[4] // the first four share a write time
-	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT unnest($1::uuid[]), 'g', 0`, vetoed)
+	b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT unnest($1::uuid[]), 'g', 0`, vetoed)
 
-	first := b.cleanup(store.LaneKey{}, 2)
+	first := b.cleanup(retention.PartitionKey{}, 2)
 	require.Equal(t, []any{int64(0), 2, false}, []any{first.Deleted, first.Examined, first.Done})
 	second := b.cleanup(first.Last, 2)
 	require.Equal(t, []any{int64(0), 2, false}, []any{second.Deleted, second.Examined, second.Done})
 	require.True(t, b.exists(dead))
-	b.undone(func(ctx context.Context, tx pgx.Tx) {
+	b.Undone(func(ctx context.Context, tx pgx.Tx) {
 		var deleted int
 		var done bool
 		require.NoError(t, tx.QueryRow(ctx, `SELECT (r ->> 'deleted')::int, (r ->> 'done')::bool
@@ -188,18 +189,18 @@ func TestCleanupStepExaminesOnePage(t *testing.T) {
 	for _, pid := range vetoed {
 		require.True(t, b.exists(pid))
 	}
-	require.Equal(t, store.Cleanup{Done: true}, b.cleanup(third.Last, 2), "behind the end")
+	require.Equal(t, retention.Cleanup{Done: true}, b.cleanup(third.Last, 2), "behind the end")
 }
 
 // A step deletes at most the requested number, and is done only when it finds fewer.
 func TestACleanupIsBounded(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	for i := range 5 {
 		b.dead("q", fmt.Sprint("partition", i))
 	}
 	step := func(args string) (deleted int64, done bool) {
-		b.one([]any{&deleted, &done}, `SELECT (r ->> 'deleted')::bigint, (r ->> 'done')::bool FROM queen.log_partition_cleanup_step_v1(`+args+`) AS r`)
+		b.One([]any{&deleted, &done}, `SELECT (r ->> 'deleted')::bigint, (r ->> 'done')::bool FROM queen.log_partition_cleanup_step_v1(`+args+`) AS r`)
 		return deleted, done
 	}
 	for _, want := range []struct {
@@ -231,15 +232,15 @@ func TestACleanupDeletesALongSidecarInSteps(t *testing.T) {
 	for name, tc := range map[string]struct{ rows, deleted int64 }{"as many as a step deletes": {rows, 1}, "one more": {rows + 1, 0}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupRetention(t)
+			b := setupLeader(t)
 			pid := b.dead("q", "p")
-			b.exec(`DELETE FROM queen.log_txns`)
-			b.exec(`INSERT INTO queen.log_txns SELECT $1, g, g, now() - interval '40 days', '1' FROM generate_series(1, $2::bigint) AS g`, pid, tc.rows)
-			b.exec(`UPDATE queen.log_partitions SET last_offset = $2::bigint, log_start = $2::bigint + 1, oldest_txn_at = now() - interval '40 days' WHERE id = $1`, pid, tc.rows)
-			require.Equal(t, tc.deleted, b.cleanup(store.LaneKey{}, 10).Deleted)
-			require.Equal(t, tc.rows-rows, b.count(`SELECT count(*) FROM queen.log_txns`))
-			require.Zero(t, b.wrong())
-			require.Equal(t, 1-tc.deleted, b.cleanup(store.LaneKey{}, 10).Deleted)
+			b.Exec(`DELETE FROM queen.log_txns`)
+			b.Exec(`INSERT INTO queen.log_txns SELECT $1, g, g, now() - interval '40 days', '1' FROM generate_series(1, $2::bigint) AS g`, pid, tc.rows)
+			b.Exec(`UPDATE queen.log_partitions SET last_offset = $2::bigint, log_start = $2::bigint + 1, oldest_txn_at = now() - interval '40 days' WHERE id = $1`, pid, tc.rows)
+			require.Equal(t, tc.deleted, b.cleanup(retention.PartitionKey{}, 10).Deleted)
+			require.Equal(t, tc.rows-rows, b.Count(`SELECT count(*) FROM queen.log_txns`))
+			require.Zero(t, b.WrongWatermarks())
+			require.Equal(t, 1-tc.deleted, b.cleanup(retention.PartitionKey{}, 10).Deleted)
 			require.False(t, b.exists(pid))
 		})
 	}

@@ -1,8 +1,7 @@
-package store_test
+package retention_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
@@ -19,19 +17,21 @@ import (
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
+	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
 // disableLockTimeout makes the leader's session wait for locks without a practical limit.
-func (b *retentionBench) disableLockTimeout() {
-	b.t.Helper()
-	require.NoError(b.t, b.m.Run(b.t.Context(), `SET lock_timeout = 0; SET statement_timeout = 0`))
+func (b *bench) disableLockTimeout() {
+	b.T.Helper()
+	require.NoError(b.T, b.onLeader(`SET lock_timeout = 0; SET statement_timeout = 0`))
 }
 
 // A locked partition makes the step time out, but the leader keeps its session and its lock.
 func TestAStepGivesUpOnAPartitionThatIsHeld(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	pid := b.fill("q", "p", 10, time.Hour)
+	b := setupLeader(t)
+	pid := b.Fill("q", "p", 10, time.Hour)
 	require.NoError(t, b.m.SetLockWait(t.Context(), 20*time.Millisecond))
 	b.holding(pid, func(ctx context.Context, _ pgx.Tx) {
 		_, err := b.m.RetentionStep(ctx, pid, ago(0), nil, 10)
@@ -42,79 +42,81 @@ func TestAStepGivesUpOnAPartitionThatIsHeld(t *testing.T) {
 		require.NoError(t, err)
 		require.False(t, got)
 	})
-	require.Equal(t, []int64{0}, b.bases(pid))
+	require.Equal(t, []int64{0}, b.Bases(pid))
 	require.Equal(t, int64(1), b.step(pid, ago(0), nil, 10).Deleted)
 }
 
 // After meeting one locked partition, a leader can wait less for the others.
 func TestTheWaitForAPartitionCanBeShortened(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	pid := b.fill("q", "p", 10, time.Hour)
+	b := setupLeader(t)
+	pid := b.Fill("q", "p", 10, time.Hour)
 	require.NoError(t, b.m.SetLockWait(t.Context(), 20*time.Millisecond))
 	b.holding(pid, func(ctx context.Context, _ pgx.Tx) {
 		_, err := b.m.RetentionStep(ctx, pid, ago(0), nil, 10)
 		require.True(t, sqlcall.Locked(err), "%v", err)
 	})
 	for wait, want := range map[time.Duration]string{
-		20 * time.Millisecond: "20ms", store.StepLockWait: "1s", time.Nanosecond: "1ms", // 0 would mean no limit
+		20 * time.Millisecond: "20ms", retention.StepLockWait: "1s", time.Nanosecond: "1ms", // 0 would mean no limit
 	} {
 		require.NoError(t, b.m.SetLockWait(t.Context(), wait))
-		got, err := b.m.Setting(t.Context(), "lock_timeout")
-		require.NoError(t, err)
-		require.Equal(t, want, got)
+		require.Equal(t, want, b.setting("lock_timeout"))
 	}
 	require.NoError(t, b.m.SetLockWait(t.Context(), 20*time.Millisecond))
 	require.NoError(t, b.m.Unlock(t.Context()))
 	_, err := b.m.TryLock(t.Context())
 	require.NoError(t, err)
-	got, err := b.m.Setting(t.Context(), "lock_timeout")
-	require.NoError(t, err)
-	require.Equal(t, "1s", got)
+	require.Equal(t, "1s", b.setting("lock_timeout"))
 }
 
 // A step that waited for a push sees the segment that the push wrote.
 func TestAStepThatWaitedForAPush(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	b.disableLockTimeout()
-	pid := b.fill("q", "p", 10, time.Hour)
+	pid := b.Fill("q", "p", 10, time.Hour)
 	steps := make(chan error, 1)
-	b.inTx(func(ctx context.Context, tx pgx.Tx) {
-		require.NoError(t, pushIn(ctx, tx, []store.PushSegment{fresh("q", "p", 5)}))
+	b.InTx(func(ctx context.Context, tx pgx.Tx) {
+		require.NoError(t, pushIn(ctx, tx, "p"))
 		go func() {
 			_, err := b.m.RetentionStep(t.Context(), pid, ago(time.Minute), nil, 10)
 			steps <- err
 		}()
-		require.NoError(t, waitUntilBlocked(ctx, tx, 1))
+		require.NoError(t, sqltest.WaitUntilBlocked(ctx, tx, 1))
 	})
 	require.NoError(t, <-steps)
-	require.Equal(t, []int64{10}, b.bases(pid))
-	require.Zero(t, b.wrong())
+	require.Equal(t, []int64{10}, b.Bases(pid))
+	require.Zero(t, b.WrongWatermarks())
 }
 
 // A push that waited for a step that emptied its partition sets the watermark again.
 func TestAPushThatWaitedForAStep(t *testing.T) {
 	t.Parallel()
-	for name, segs := range pushes() {
+	for name, partitions := range map[string][]string{"one partition": {"a"}, "several": {"a", "b"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupRetention(t)
-			b.push(segs("q")...)
+			b := setupLeader(t)
+			segs := func() (all []store.PushSegment) {
+				for _, partition := range partitions {
+					all = append(all, sqltest.Fresh("q", partition, 3))
+				}
+				return all
+			}
+			b.Push(segs()...)
 			pushed := make(chan error, 1)
-			b.inTx(func(ctx context.Context, tx pgx.Tx) {
+			b.InTx(func(ctx context.Context, tx pgx.Tx) {
 				_, err := tx.Exec(ctx, `SELECT queen.log_retention_step_v1(id, 'infinity', NULL, 10), queen.log_txns_purge_step_v1(id, 'infinity', 10)
 					FROM queen.log_partitions`)
 				require.NoError(t, err)
 				go func() {
-					_, err := b.store.PushMulti(t.Context(), segs("q"))
+					_, err := b.Store.PushBundle(t.Context(), segs(), store.WaitForLocks)
 					pushed <- err
 				}()
-				require.NoError(t, waitUntilBlocked(ctx, tx, 1))
+				require.NoError(t, sqltest.WaitUntilBlocked(ctx, tx, 1))
 			})
 			require.NoError(t, <-pushed)
-			require.Zero(t, b.wrong())
-			require.Zero(t, b.count(`SELECT count(*) FROM queen.log_partitions WHERE oldest_live_at IS NULL`))
+			require.Zero(t, b.WrongWatermarks())
+			require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_partitions WHERE oldest_live_at IS NULL`))
 		})
 	}
 }
@@ -122,7 +124,7 @@ func TestAPushThatWaitedForAStep(t *testing.T) {
 // Cleanup skips a partition that a push, a cursor creation or a consumer has locked.
 func TestCleanupSkipsLockedPartitions(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	pid := b.dead("q", "p")
 	for i, lock := range []string{
 		`SELECT FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`,
@@ -130,30 +132,30 @@ func TestCleanupSkipsLockedPartitions(t *testing.T) {
 		`SELECT FROM queen.log_consumers WHERE partition_id = $1 FOR UPDATE`,
 	} {
 		free := b.dead("q", fmt.Sprint("free", i))
-		b.inTx(func(ctx context.Context, tx pgx.Tx) {
+		b.InTx(func(ctx context.Context, tx pgx.Tx) {
 			_, err := tx.Exec(ctx, lock, pid)
 			require.NoError(t, err)
-			c := b.cleanup(store.LaneKey{}, 10)
+			c := b.cleanup(retention.PartitionKey{}, 10)
 			require.Equal(t, int64(1), c.Deleted, lock)
 			require.Equal(t, 2, c.Examined)
 		})
 		require.True(t, b.exists(pid), lock)
 		require.False(t, b.exists(free), lock)
 	}
-	require.Equal(t, int64(1), b.cleanup(store.LaneKey{}, 10).Deleted)
+	require.Equal(t, int64(1), b.cleanup(retention.PartitionKey{}, 10).Deleted)
 }
 
 // Cleanup checks a partition again under its locks, and that check decides.
 func TestTheCleanupDecidesUnderItsLocks(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	pid := b.dead("q", "p")
-	b.exec(`CREATE SEQUENCE public.asked`)
-	b.exec(`CREATE OR REPLACE FUNCTION queen.log_partition_dead_v1(p_pid UUID, p_cutoff TIMESTAMPTZ) RETURNS BOOLEAN LANGUAGE sql
+	b.Exec(`CREATE SEQUENCE public.asked`)
+	b.Exec(`CREATE OR REPLACE FUNCTION queen.log_partition_dead_v1(p_pid UUID, p_cutoff TIMESTAMPTZ) RETURNS BOOLEAN LANGUAGE sql
 		AS $$ SELECT nextval('public.asked') = 1 $$`)
-	require.Zero(t, b.cleanup(store.LaneKey{}, 10).Deleted)
+	require.Zero(t, b.cleanup(retention.PartitionKey{}, 10).Deleted)
 	require.True(t, b.exists(pid))
-	require.Equal(t, int64(2), b.count(`SELECT last_value FROM public.asked`))
+	require.Equal(t, int64(2), b.Count(`SELECT last_value FROM public.asked`))
 }
 
 // A push that resolved the id before the cleanup writes nothing and fails, and its retry creates
@@ -163,29 +165,29 @@ func TestAPushThatRacesACleanup(t *testing.T) {
 	for name, known := range map[string]bool{"by name": false, "by id": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupRetention(t)
+			b := setupLeader(t)
 			pid := b.dead("q", "p")
-			seg := fresh("q", "p", 1)
+			seg := sqltest.Fresh("q", "p", 1)
 			if known {
 				seg.PartitionID = pid
 			}
 			pushed := make(chan error, 1)
-			b.inTx(func(ctx context.Context, tx pgx.Tx) {
+			b.InTx(func(ctx context.Context, tx pgx.Tx) {
 				_, err := tx.Exec(ctx, `SELECT queen.log_partition_cleanup_step_v1(now() - interval '30 days', 10)`)
 				require.NoError(t, err)
 				go func() {
-					_, err := b.store.PushMulti(t.Context(), []store.PushSegment{seg})
+					_, err := b.Store.PushBundle(t.Context(), []store.PushSegment{seg}, store.WaitForLocks)
 					pushed <- err
 				}()
-				require.NoError(t, waitUntilBlocked(ctx, tx, 1))
+				require.NoError(t, sqltest.WaitUntilBlocked(ctx, tx, 1))
 			})
 			if err := <-pushed; !known {
-				require.True(t, aborted(err), "%v", err)
-				require.Zero(t, b.count(`SELECT count(*) FROM queen.log_segments`))
-				b.queued(seg)
+				require.True(t, sqltest.Aborted(err), "%v", err)
+				require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_segments`))
+				b.Queued(seg)
 			}
-			require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_segments WHERE partition_id <> $1 AND base_offset = 0`, pid))
-			require.Zero(t, b.wrong())
+			require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.log_segments WHERE partition_id <> $1 AND base_offset = 0`, pid))
+			require.Zero(t, b.WrongWatermarks())
 		})
 	}
 }
@@ -196,7 +198,7 @@ func TestMaintenanceAmongTraffic(t *testing.T) {
 	t.Parallel()
 	const partitions = 12
 	rounds := longtest.Pick(25, 80)
-	b := setupRetention(t)
+	b := setupLeader(t)
 	b.disableLockTimeout()
 	var pushed atomic.Int64
 	var group errgroup.Group
@@ -208,9 +210,9 @@ func TestMaintenanceAmongTraffic(t *testing.T) {
 			for range rounds {
 				var segs []store.PushSegment
 				for _, partition := range rand.Perm(partitions)[:1+rand.IntN(3)] {
-					segs = append(segs, fresh("q", fmt.Sprint("partition", partition), 1+rand.IntN(3)))
+					segs = append(segs, sqltest.Fresh("q", fmt.Sprint("partition", partition), 1+rand.IntN(3)))
 				}
-				if err := pushUntilStored(t.Context(), b.store, segs); err != nil {
+				if err := pushUntilStored(t.Context(), b.Store, segs); err != nil {
 					return err
 				}
 				for _, s := range segs {
@@ -222,10 +224,10 @@ func TestMaintenanceAmongTraffic(t *testing.T) {
 	}
 	traffic.Go(func() error {
 		for range rounds {
-			if err := pushUntilStored(t.Context(), b.store, []store.PushSegment{fresh("doomed", "p", 1), fresh("doomed", "p2", 1)}); err != nil {
+			if err := pushUntilStored(t.Context(), b.Store, []store.PushSegment{sqltest.Fresh("doomed", "p", 1), sqltest.Fresh("doomed", "p2", 1)}); err != nil {
 				return err
 			}
-			if _, err := b.store.DeleteQueue(t.Context(), store.DefaultTenant(), "doomed"); err != nil {
+			if err := b.Try(`SELECT queen.delete_queue_v1($1)`, "doomed"); err != nil {
 				return fmt.Errorf("delete: %w", err)
 			}
 		}
@@ -233,9 +235,8 @@ func TestMaintenanceAmongTraffic(t *testing.T) {
 	})
 	traffic.Go(func() error {
 		for i := range rounds {
-			p := popArgs(fmt.Sprintf("g%d", i%3), 100)
-			p.AutoAck, p.MaxPartitions = true, partitions
-			if _, err := b.store.PopWildcard(t.Context(), "q", p); err != nil && !aborted(err) {
+			p := store.Pop{Tenant: store.DefaultTenant(), Group: fmt.Sprintf("g%d", i%3), Budget: 100, AutoAck: true, MaxPartitions: partitions}
+			if _, err := b.Store.PopWildcard(t.Context(), "q", p); err != nil && !sqltest.Aborted(err) {
 				return fmt.Errorf("pop: %w", err)
 			}
 		}
@@ -243,53 +244,46 @@ func TestMaintenanceAmongTraffic(t *testing.T) {
 	})
 	for range 2 {
 		m := b.session()
-		group.Go(func() error { return runMaintenance(ctx, b.bench, m) })
+		group.Go(func() error { return runMaintenance(ctx, b, m) })
 	}
 	err := traffic.Wait()
 	// The pushes may never have left a partition empty for a whole round of steps.
 	assert.Eventually(t, func() bool {
-		return b.count(`SELECT count(*) FROM queen.retention_history WHERE retention_type = '__partition_deleted__'`) > 0
+		return b.Count(`SELECT count(*) FROM queen.retention_history WHERE retention_type = '__partition_deleted__'`) > 0
 	}, 30*time.Second, 5*time.Millisecond, "a partition was cleaned up")
 	stop()
 	require.NoError(t, group.Wait())
 	require.NoError(t, err)
 
-	require.Zero(t, b.wrong())
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_txns AS t WHERE NOT EXISTS (SELECT 1 FROM queen.log_partitions AS p WHERE p.id = t.partition_id)`))
+	require.Zero(t, b.WrongWatermarks())
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_txns AS t WHERE NOT EXISTS (SELECT 1 FROM queen.log_partitions AS p WHERE p.id = t.partition_id)`))
 	var stored, gone int64
-	b.one([]any{&stored}, `SELECT coalesce(sum(end_offset - base_offset + 1), 0) FROM queen.log_segments`)
-	b.one([]any{&gone}, `SELECT coalesce(sum(h.messages_deleted), 0) FROM queen.retention_history AS h WHERE h.retention_type = 'retention'`)
+	b.One([]any{&stored}, `SELECT coalesce(sum(end_offset - base_offset + 1), 0) FROM queen.log_segments`)
+	b.One([]any{&gone}, `SELECT coalesce(sum(h.messages_deleted), 0) FROM queen.retention_history AS h WHERE h.retention_type = 'retention'`)
 	require.Equal(t, pushed.Load(), stored+gone, "each message is stored, or in the history")
 }
 
 // pushUntilStored retries a push for as long as it is aborted.
 func pushUntilStored(ctx context.Context, s *store.Store, segs []store.PushSegment) error {
 	for {
-		_, err := s.PushMulti(ctx, segs)
+		_, err := s.PushBundle(ctx, segs, store.WaitForLocks)
 		if err == nil {
 			return nil
 		}
-		if !aborted(err) {
+		if !sqltest.Aborted(err) {
 			return fmt.Errorf("push: %w", err)
 		}
 	}
 }
 
-// aborted reports whether a call had no effect and can be retried. It excludes deadlocks, which
-// indicate a broken lock order.
-func aborted(err error) bool {
-	var pg *pgconn.PgError
-	return errors.As(err, &pg) && pg.Code != "40P01" && sqlcall.Classify(err) == sqlcall.Transient && !sqlcall.Ambiguous(err)
-}
-
 // runMaintenance runs every kind of maintenance step on all partitions of queue q until ctx ends.
-func runMaintenance(ctx context.Context, b *bench, m *store.MaintenanceSession) error {
+func runMaintenance(ctx context.Context, b *bench, m *retention.Session) error {
 	// Steps are not cancelled, because a lost response would fail the test.
 	work := context.WithoutCancel(ctx)
 	for ctx.Err() == nil {
 		var partitions []uuid.UUID
 		var queue uuid.UUID
-		err := b.db.Do(work, "test", func(ctx context.Context, conn *pgx.Conn) error {
+		err := b.DB.Do(work, "test", func(ctx context.Context, conn *pgx.Conn) error {
 			return conn.QueryRow(ctx, `SELECT coalesce(array_agg(p.id), '{}'), coalesce((array_agg(q.id))[1], gen_random_uuid())
 				FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = 'q'`).Scan(&partitions, &queue)
 		})
@@ -312,7 +306,7 @@ func runMaintenance(ctx context.Context, b *bench, m *store.MaintenanceSession) 
 				return err
 			}
 		}
-		if _, err := m.CleanupStep(work, now, store.LaneKey{}, 10); err != nil {
+		if _, err := m.CleanupStep(work, now, retention.PartitionKey{}, 10); err != nil {
 			return err
 		}
 		if _, err := m.WalkStep(work, uuid.Nil, 100, true); err != nil {

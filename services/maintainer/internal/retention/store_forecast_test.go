@@ -1,4 +1,4 @@
-package store_test
+package retention_test
 
 import (
 	"context"
@@ -9,21 +9,21 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
 func TestRetentionForecastMatchesSteps(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	pid := b.fill("q", "p", 10, 3*time.Hour, time.Hour, time.Hour, time.Hour, time.Minute)
-	b.cursor(pid, "g", 25)
+	b := setupLeader(t)
+	pid := b.Fill("q", "p", 10, 3*time.Hour, time.Hour, time.Hour, time.Hour, time.Minute)
+	b.Cursor(pid, "g", 25)
 	for _, rules := range []struct{ all, completed *time.Time }{
 		{nil, nil}, {ago(2 * time.Hour), nil}, {nil, ago(30 * time.Minute)}, {ago(2 * time.Hour), ago(30 * time.Minute)}, {ago(30 * time.Minute), ago(2 * time.Hour)},
 	} {
 		f, err := b.m.Forecast(t.Context(), pid, rules.all, rules.completed)
 		require.NoError(t, err)
-		b.undone(func(ctx context.Context, tx pgx.Tx) {
-			var got store.Forecast
+		b.Undone(func(ctx context.Context, tx pgx.Tx) {
+			var got retention.Forecast
 			require.NoError(t, tx.QueryRow(ctx, `WITH s AS MATERIALIZED (SELECT queen.log_retention_step_v1($1, $2, $3, 1000) AS r)
 				SELECT (r ->> 'deleted')::bigint, (r ->> 'messages')::bigint, (r ->> 'bytes')::bigint FROM s`,
 				pid, rules.all, rules.completed).Scan(&got.Segments, &got.Messages, &got.Bytes))
@@ -38,8 +38,8 @@ func TestRetentionForecastMatchesSteps(t *testing.T) {
 
 func TestSidecarForecastMatchesStep(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	pid := b.fill("q", "p", 10, 3*time.Hour, time.Hour, time.Hour, time.Minute)
+	b := setupLeader(t)
+	pid := b.Fill("q", "p", 10, 3*time.Hour, time.Hour, time.Hour, time.Minute)
 	for _, want := range []struct {
 		cutoff *time.Time
 		rows   int64
@@ -61,14 +61,14 @@ func TestSidecarForecastMatchesStep(t *testing.T) {
 
 func TestCleanupForecastMatchesSteps(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	kept := b.dead("q", "kept")
-	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") VALUES ($1, 'g', 0)`, kept)
+	b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") VALUES ($1, 'g', 0)`, kept)
 	for _, name := range []string{"a", "b", "c"} {
 		b.dead("q", name)
 	}
 	var dead int64
-	after := store.LaneKey{}
+	after := retention.PartitionKey{}
 	for done := false; !done; {
 		page, err := b.m.ForecastCleanup(t.Context(), *ago(30 * day), after, 3)
 		require.NoError(t, err)
@@ -76,9 +76,9 @@ func TestCleanupForecastMatchesSteps(t *testing.T) {
 		after, done = page.Last, page.Done
 	}
 	require.EqualValues(t, 3, dead)
-	require.EqualValues(t, 3, b.cleanup(store.LaneKey{}, 10).Deleted)
+	require.EqualValues(t, 3, b.cleanup(retention.PartitionKey{}, 10).Deleted)
 	require.True(t, b.exists(kept))
-	page, err := b.m.ForecastCleanup(t.Context(), *ago(30 * day), store.LaneKey{}, 1)
+	page, err := b.m.ForecastCleanup(t.Context(), *ago(30 * day), retention.PartitionKey{}, 1)
 	require.NoError(t, err)
 	require.Equal(t, 1, page.Examined)
 	require.Zero(t, page.Deleted)
@@ -87,11 +87,11 @@ func TestCleanupForecastMatchesSteps(t *testing.T) {
 
 func TestMetricsForecastMatchesPurge(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	b.exec(`INSERT INTO queen.retention_history (retention_type, executed_at)
+	b := setupLeader(t)
+	b.Exec(`INSERT INTO queen.retention_history (retention_type, executed_at)
 		SELECT 'retention', now() - interval '100 days' FROM generate_series(1, 3)`)
-	b.exec(`INSERT INTO queen.retention_history (retention_type, executed_at) VALUES ('retention', now() - interval '80 days')`)
-	b.exec(`INSERT INTO queen.system_metrics (service, hostname, captured_at, metrics) VALUES ('s', 'h', now() - interval '100 days', '{}')`)
+	b.Exec(`INSERT INTO queen.retention_history (retention_type, executed_at) VALUES ('retention', now() - interval '80 days')`)
+	b.Exec(`INSERT INTO queen.system_metrics (service, hostname, captured_at, metrics) VALUES ('s', 'h', now() - interval '100 days', '{}')`)
 	rows, err := b.m.ForecastMetrics(t.Context(), *ago(90 * day))
 	require.NoError(t, err)
 	require.EqualValues(t, 4, rows)

@@ -1,4 +1,4 @@
-package store_test
+package retention_test
 
 import (
 	"testing"
@@ -9,15 +9,15 @@ import (
 
 func TestRecordLeaderReplacesThePreviousOne(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	first, second := uuid.New(), uuid.New()
 	led := func(replica uuid.UUID) bool {
-		led, err := b.store.LedLatestCycle(t.Context(), replica)
+		led, err := b.calls.LedLatestCycle(t.Context(), replica)
 		require.NoError(t, err)
 		return led
 	}
 	version := func() (v string) {
-		b.one([]any{&v}, `SELECT xmin || '/' || xmax FROM queen.system_state WHERE key = 'maintenance_leader'`)
+		b.One([]any{&v}, `SELECT xmin || '/' || xmax FROM queen.system_state WHERE key = 'maintenance_leader'`)
 		return v
 	}
 	require.False(t, led(first))

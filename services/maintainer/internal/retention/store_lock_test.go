@@ -1,4 +1,4 @@
-package store_test
+package retention_test
 
 import (
 	"context"
@@ -13,9 +13,9 @@ import (
 // between two statements, and a session without timeouts would never lose the lock.
 func TestTryLockSetsTimeoutsInSameStatement(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	var last string
-	b.one([]any{&last}, `SELECT a.query FROM pg_stat_activity AS a JOIN pg_locks AS l ON l.pid = a.pid
+	b.One([]any{&last}, `SELECT a.query FROM pg_stat_activity AS a JOIN pg_locks AS l ON l.pid = a.pid
 		WHERE l.locktype = 'advisory' AND l.objid = 737001 AND l.granted AND a.datname = current_database()`)
 	require.Contains(t, last, "pg_try_advisory_lock")
 	require.Contains(t, last, "idle_session_timeout")
@@ -23,7 +23,7 @@ func TestTryLockSetsTimeoutsInSameStatement(t *testing.T) {
 
 func TestOthersAtWorkAreSeen(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	busy, err := b.m.OthersAtWork(t.Context())
 	require.NoError(t, err)
 	require.False(t, busy, "idle sessions and itself do not count")
@@ -31,7 +31,7 @@ func TestOthersAtWorkAreSeen(t *testing.T) {
 	defer cancel()
 	done := make(chan error, 1)
 	go func() {
-		done <- b.db.Do(ctx, "work", func(ctx context.Context, conn *pgx.Conn) error {
+		done <- b.DB.Do(ctx, "work", func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, `SELECT pg_sleep(60)`)
 			return err
 		})

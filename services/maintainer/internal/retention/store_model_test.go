@@ -1,4 +1,4 @@
-package store_test
+package retention_test
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package store
+package retention
 
 import (
 	"context"
@@ -35,7 +35,7 @@ type QueuePlan struct {
 
 // Plan reads the work list (log_retention_plan_v2). Its cost does not depend on the number of
 // partitions or segments.
-func (m *MaintenanceSession) Plan(ctx context.Context) (Plan, error) {
+func (m *Session) Plan(ctx context.Context) (Plan, error) {
 	var p Plan
 	err := m.do(ctx, "plan retention", func(ctx context.Context) error {
 		p = Plan{}
@@ -91,39 +91,39 @@ func (r *planRow) plan() QueuePlan {
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// LaneKey is a position among partitions ordered by a time and then by id. The zero key precedes
+// PartitionKey is a position among partitions ordered by a time and then by id. The zero key precedes
 // all partitions.
-type LaneKey struct {
+type PartitionKey struct {
 	At time.Time
 	ID uuid.UUID
 }
 
 // Page is one page of a queue's partitions that are past a cutoff, oldest first.
 type Page struct {
-	Due      []uuid.UUID // partitions on which a step may delete something, by id
-	Examined int         // includes those held back; below the limit on the last page
-	Last     LaneKey     // the last partition examined; zero if there was none
+	Due      []uuid.UUID  // partitions on which a step may delete something, by id
+	Examined int          // includes those held back; below the limit on the last page
+	Last     PartitionKey // the last partition examined; zero if there was none
 }
 
 // RetentionPage reads the partitions after one key and up to another (zero means up to the cutoff)
 // whose oldest segment is past the All or Completed cutoff. A partition is examined but not due if
 // only Completed applies and either no group has read it or a group has not consumed its first
 // segment.
-func (m *MaintenanceSession) RetentionPage(ctx context.Context, q QueuePlan, after, until LaneKey, limit int) (Page, error) {
+func (m *Session) RetentionPage(ctx context.Context, q QueuePlan, after, until PartitionKey, limit int) (Page, error) {
 	return m.livePage(ctx, "page of lanes", q.Queue, q.All, q.Completed, after, until, limit)
 }
 
 // EvictPage reads the partitions whose oldest segment has exceeded the queue's maximum wait.
-func (m *MaintenanceSession) EvictPage(ctx context.Context, q QueuePlan, after LaneKey, limit int) (Page, error) {
-	return m.livePage(ctx, "page of evictions", q.Queue, q.MaxWait, nil, after, LaneKey{}, limit)
+func (m *Session) EvictPage(ctx context.Context, q QueuePlan, after PartitionKey, limit int) (Page, error) {
+	return m.livePage(ctx, "page of evictions", q.Queue, q.MaxWait, nil, after, PartitionKey{}, limit)
 }
 
-func (m *MaintenanceSession) livePage(
-	ctx context.Context, name string, queue uuid.UUID, all, completed *time.Time, after, until LaneKey, limit int,
+func (m *Session) livePage(
+	ctx context.Context, name string, queue uuid.UUID, all, completed *time.Time, after, until PartitionKey, limit int,
 ) (Page, error) {
 	var untilAt *time.Time
 	var untilID *uuid.UUID
-	if until != (LaneKey{}) {
+	if until != (PartitionKey{}) {
 		untilAt, untilID = &until.At, &until.ID
 	}
 	return m.page(ctx, name, `SELECT r_due, r_examined, r_last_at, r_last_id
@@ -133,7 +133,7 @@ func (m *MaintenanceSession) livePage(
 
 // TxnsPage reads the partitions whose oldest sidecar row is past its cutoff. A caller that lets rows
 // accumulate moves q.Txns back. If the plan saw no row before that time, the page is empty and costs no statement.
-func (m *MaintenanceSession) TxnsPage(ctx context.Context, q QueuePlan, after LaneKey, limit int) (Page, error) {
+func (m *Session) TxnsPage(ctx context.Context, q QueuePlan, after PartitionKey, limit int) (Page, error) {
 	if q.Txns != nil && !q.oldestTxn.Before(*q.Txns) {
 		return Page{}, nil
 	}
@@ -141,29 +141,29 @@ func (m *MaintenanceSession) TxnsPage(ctx context.Context, q QueuePlan, after La
 		FROM queen.log_txns_page_v1($1, $2, $3, $4, $5)`, q.Queue, q.Txns, after.At, after.ID, limit)
 }
 
-func (m *MaintenanceSession) page(ctx context.Context, name, call string, args ...any) (Page, error) {
+func (m *Session) page(ctx context.Context, name, call string, args ...any) (Page, error) {
 	var p Page
 	var at *time.Time
 	var id *uuid.UUID
 	if err := m.row(ctx, name, call, args, &p.Due, &p.Examined, &at, &id); err != nil {
 		return Page{}, err
 	}
-	p.Last = partitionKey(at, id)
+	p.Last = keyOf(at, id)
 	return p, nil
 }
 
-// partitionKey returns the key at which a page ended, or zero for an empty page.
-func partitionKey(at *time.Time, id *uuid.UUID) LaneKey {
+// keyOf returns the key at which a page ended, or zero for an empty page.
+func keyOf(at *time.Time, id *uuid.UUID) PartitionKey {
 	if at == nil || id == nil {
-		return LaneKey{}
+		return PartitionKey{}
 	}
-	return LaneKey{At: *at, ID: *id}
+	return PartitionKey{At: *at, ID: *id}
 }
 
 // NextEviction returns the time until the next segment exceeds its maximum wait
 // (log_next_eviction_v1). It returns 0 if one already has, and nil if no segment is subject to
 // eviction.
-func (m *MaintenanceSession) NextEviction(ctx context.Context) (*time.Duration, error) {
+func (m *Session) NextEviction(ctx context.Context) (*time.Duration, error) {
 	var s *float64
 	if err := m.row(ctx, "look for the next eviction", `SELECT queen.log_next_eviction_v1()`, nil, &s); err != nil || s == nil {
 		return nil, err

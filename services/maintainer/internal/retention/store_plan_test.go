@@ -1,31 +1,30 @@
-package store_test
+package retention_test
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
+	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
-func (b *retentionBench) plan() store.Plan {
-	b.t.Helper()
-	p, err := b.m.Plan(b.t.Context())
-	require.NoError(b.t, err)
+func (b *bench) plan() retention.Plan {
+	b.T.Helper()
+	p, err := b.m.Plan(b.T.Context())
+	require.NoError(b.T, err)
 	return p
 }
 
 // policy configures a queue with retention options in seconds.
-func (b *retentionBench) policy(queue string, enabled bool, all, completed, maxWait, dedup int) {
-	b.t.Helper()
-	b.configure(queue, fmt.Sprintf(`{"retentionEnabled": %t, "retentionSeconds": %d, "completedRetentionSeconds": %d,
-		"maxWaitTimeSeconds": %d, "dedupWindowSeconds": %d}`, enabled, all, completed, maxWait, dedup), false)
+func (b *bench) policy(queue string, enabled bool, all, completed, maxWait, dedup int) {
+	b.T.Helper()
+	b.Configure(queue, fmt.Sprintf(`{"retentionEnabled": %t, "retentionSeconds": %d, "completedRetentionSeconds": %d,
+		"maxWaitTimeSeconds": %d, "dedupWindowSeconds": %d}`, enabled, all, completed, maxWait, dedup))
 }
 
 // The cutoffs are the queue's periods before a single now(), and nil for disabled rules.
@@ -48,14 +47,14 @@ func TestCutoffsOfThePlan(t *testing.T) {
 		"sidecar above the floor":     {dedup: 901, want: [4]int{off, off, 901, off}},
 		"sidecar of late acks":        {completed: 5000, dedup: 3600, want: [4]int{off, off, 5000, off}},
 	}
-	b := setupRetention(t)
+	b := setupLeader(t)
 	for name, tc := range cases {
 		b.policy(name, tc.enabled, tc.all, tc.completed, tc.wait, tc.dedup)
-		b.fill(name, "p", 1, 3*time.Hour)
+		b.Fill(name, "p", 1, 3*time.Hour)
 	}
 	p := b.plan()
 	require.Len(t, p.Queues, len(cases), "every sidecar is due")
-	require.True(t, slices.IsSortedFunc(p.Queues, func(x, y store.QueuePlan) int { return slices.Compare(x.Queue[:], y.Queue[:]) }))
+	require.True(t, slices.IsSortedFunc(p.Queues, func(x, y retention.QueuePlan) int { return slices.Compare(x.Queue[:], y.Queue[:]) }))
 	for _, q := range p.Queues {
 		tc := cases[q.Name]
 		for i, cutoff := range []*time.Time{q.All, q.Completed, q.Txns, q.MaxWait} {
@@ -74,19 +73,19 @@ func TestCutoffsOfThePlan(t *testing.T) {
 // The plan lists only queues with something due, and by how much it is overdue.
 func TestPlanListsQueuesWithDueWork(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	require.Empty(t, b.plan().Queues)
 	require.WithinDuration(t, time.Now(), b.plan().Now, time.Minute)
 	b.policy("q", true, 3600, 0, 0, 7200)
-	b.fill("q", "p", 1, 3590*time.Second)
+	b.Fill("q", "p", 1, 3590*time.Second)
 	require.Empty(t, b.plan().Queues, "not old enough")
-	b.fill("q", "p2", 1, 3700*time.Second)
+	b.Fill("q", "p2", 1, 3700*time.Second)
 	q := b.plan().Queues
 	require.Len(t, q, 1)
 	require.True(t, q[0].LiveDue)
 	require.False(t, q[0].TxnsDue)
 	require.InDelta(t, 100, q[0].OldestDue.Seconds(), 30)
-	b.fill("q", "p3", 1, 7300*time.Second)
+	b.Fill("q", "p3", 1, 7300*time.Second)
 	require.True(t, b.plan().Queues[0].TxnsDue)
 
 	b.policy("q", true, 0, 0, 0, 7200)
@@ -99,15 +98,15 @@ func TestPlanListsQueuesWithDueWork(t *testing.T) {
 // A statement fails on a closed session, so a page that succeeds there has run none.
 func TestASidecarPageBeforeThePlansOldestRowIsNotRead(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	b.policy("q", false, 0, 0, 0, 3600)
-	pid := b.fill("q", "p", 1, 2*time.Hour)
+	pid := b.Fill("q", "p", 1, 2*time.Hour)
 	var oldest time.Time
-	b.one([]any{&oldest}, `SELECT oldest_txn_at FROM queen.log_partitions WHERE id = $1`, pid)
+	b.One([]any{&oldest}, `SELECT oldest_txn_at FROM queen.log_partitions WHERE id = $1`, pid)
 	q := b.plan().Queues[0]
-	page := func(cutoff time.Time) (store.Page, error) {
+	page := func(cutoff time.Time) (retention.Page, error) {
 		q.Txns = &cutoff
-		return b.m.TxnsPage(t.Context(), q, store.LaneKey{}, 10)
+		return b.m.TxnsPage(t.Context(), q, retention.PartitionKey{}, 10)
 	}
 	p, err := page(oldest.Add(time.Microsecond))
 	require.NoError(t, err)
@@ -124,36 +123,35 @@ func TestASidecarPageBeforeThePlansOldestRowIsNotRead(t *testing.T) {
 // When two tenants use the same queue name, each queue keeps its own cutoffs.
 func TestThePlanJoinsByIdAlone(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	other := uuid.New()
 	b.policy("same", true, 60, 0, 0, 3600)
-	_, err := b.store.Configure(t.Context(), other, "same", []byte(`{"retentionEnabled": false}`), false)
-	require.NoError(t, err)
-	mine := b.fill("same", "p", 1, time.Minute*10)
-	seg := fresh("same", "p", 1)
+	b.Exec(sqltest.ConfigureQueue, "same", `{"retentionEnabled": false}`, other)
+	mine := b.Fill("same", "p", 1, time.Minute*10)
+	seg := sqltest.Fresh("same", "p", 1)
 	seg.Tenant = other
-	theirs := b.queued(seg).PartitionID
-	b.exec(`UPDATE queen.log_segments SET created_at = now() - interval '10 minutes'`)
-	b.mark(theirs)
+	theirs := b.Queued(seg).PartitionID
+	b.Exec(`UPDATE queen.log_segments SET created_at = now() - interval '10 minutes'`)
+	b.RecomputeWatermarks(theirs)
 	p := b.plan()
 	require.Len(t, p.Queues, 1)
-	page, err := b.m.RetentionPage(t.Context(), p.Queues[0], store.LaneKey{}, store.LaneKey{}, 10)
+	page, err := b.m.RetentionPage(t.Context(), p.Queues[0], retention.PartitionKey{}, retention.PartitionKey{}, 10)
 	require.NoError(t, err)
 	require.Equal(t, []uuid.UUID{mine}, page.Due)
 
 	var text string
-	b.one([]any{&text}, `SELECT pg_get_functiondef('queen.log_retention_plan_v2'::regproc)`)
+	b.One([]any{&text}, `SELECT pg_get_functiondef('queen.log_retention_plan_v2'::regproc)`)
 	require.Contains(t, text, "p.queue_id = q.id")
 	require.NotContains(t, text, "q.name =")
 	require.NotContains(t, text, "p.name")
 }
 
 // held creates a queue whose partition i is 10 * (i + 1) minutes old.
-func (b *retentionBench) held(partitions int) (store.QueuePlan, []uuid.UUID) {
+func (b *bench) held(partitions int) (retention.QueuePlan, []uuid.UUID) {
 	b.policy("q", true, 0, 60, 0, 3600)
 	ids := make([]uuid.UUID, partitions)
 	for i := range ids {
-		ids[i] = b.fill("q", fmt.Sprint("partition", i), 10, time.Duration(i+1)*10*time.Minute)
+		ids[i] = b.Fill("q", fmt.Sprint("partition", i), 10, time.Duration(i+1)*10*time.Minute)
 	}
 	return b.plan().Queues[0], ids
 }
@@ -162,15 +160,15 @@ func (b *retentionBench) held(partitions int) (store.QueuePlan, []uuid.UUID) {
 // some group has not reached its first segment.
 func TestHeldPartitionsAreExaminedAndNotDue(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	q, ids := b.held(6)
-	b.cursor(ids[1], "g", -1)
-	b.cursor(ids[2], "g", 0) // the first segment is only partly consumed, so a step will delete nothing
-	b.cursor(ids[3], "g", 9)
-	b.cursor(ids[4], "g", 9)
-	b.cursor(ids[4], "slow", -1)
-	page := func(q store.QueuePlan) store.Page {
-		p, err := b.m.RetentionPage(t.Context(), q, store.LaneKey{}, store.LaneKey{}, 10)
+	b.Cursor(ids[1], "g", -1)
+	b.Cursor(ids[2], "g", 0) // the first segment is only partly consumed, so a step will delete nothing
+	b.Cursor(ids[3], "g", 9)
+	b.Cursor(ids[4], "g", 9)
+	b.Cursor(ids[4], "slow", -1)
+	page := func(q retention.QueuePlan) retention.Page {
+		p, err := b.m.RetentionPage(t.Context(), q, retention.PartitionKey{}, retention.PartitionKey{}, 10)
 		require.NoError(t, err)
 		return p
 	}
@@ -195,17 +193,19 @@ func sorted(ids ...uuid.UUID) []uuid.UUID {
 // Pages list each partition once, oldest first, and can stop at a given key.
 func TestPagesFollowEachOther(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	q, ids := b.held(5)
 	// Partitions with the same timestamp are ordered by id.
-	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = now() - interval '1 day', oldest_txn_at = now() - interval '1 day' WHERE id <> $1`, ids[0])
+	b.Exec(`UPDATE queen.log_partitions SET oldest_live_at = now() - interval '1 day', oldest_txn_at = now() - interval '1 day' WHERE id <> $1`, ids[0])
 	q.All, q.MaxWait = ago(time.Minute), ago(time.Minute)
-	pages := map[string]func(after store.LaneKey) (store.Page, error){
-		"retention": func(after store.LaneKey) (store.Page, error) {
-			return b.m.RetentionPage(t.Context(), q, after, store.LaneKey{}, 2)
+	pages := map[string]func(after retention.PartitionKey) (retention.Page, error){
+		"retention": func(after retention.PartitionKey) (retention.Page, error) {
+			return b.m.RetentionPage(t.Context(), q, after, retention.PartitionKey{}, 2)
 		},
-		"eviction": func(after store.LaneKey) (store.Page, error) { return b.m.EvictPage(t.Context(), q, after, 2) },
-		"sidecar": func(after store.LaneKey) (store.Page, error) {
+		"eviction": func(after retention.PartitionKey) (retention.Page, error) {
+			return b.m.EvictPage(t.Context(), q, after, 2)
+		},
+		"sidecar": func(after retention.PartitionKey) (retention.Page, error) {
 			all := q
 			all.Txns = ago(time.Minute)
 			return b.m.TxnsPage(t.Context(), all, after, 2)
@@ -214,7 +214,7 @@ func TestPagesFollowEachOther(t *testing.T) {
 	want := append(sorted(slices.Clone(ids[1:])...), ids[0])
 	for name, next := range pages {
 		var seen []uuid.UUID
-		var key, third store.LaneKey
+		var key, third retention.PartitionKey
 		for n := range 3 {
 			p, err := next(key)
 			require.NoError(t, err)
@@ -228,9 +228,9 @@ func TestPagesFollowEachOther(t *testing.T) {
 		require.Equal(t, want, seen, name)
 		p, err := next(key)
 		require.NoError(t, err)
-		require.Equal(t, store.Page{Due: []uuid.UUID{}}, p, "%s: behind the end", name)
+		require.Equal(t, retention.Page{Due: []uuid.UUID{}}, p, "%s: behind the end", name)
 		if name == "retention" {
-			p, err = b.m.RetentionPage(t.Context(), q, store.LaneKey{}, third, 10)
+			p, err = b.m.RetentionPage(t.Context(), q, retention.PartitionKey{}, third, 10)
 			require.NoError(t, err)
 			require.Equal(t, 4, p.Examined, "up to the key and with it")
 			require.Equal(t, third, p.Last)
@@ -240,20 +240,20 @@ func TestPagesFollowEachOther(t *testing.T) {
 
 func TestTheNextEviction(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	next := func() *time.Duration {
 		d, err := b.m.NextEviction(t.Context())
 		require.NoError(t, err)
 		return d
 	}
-	b.fill("plain", "p", 1, time.Hour)
+	b.Fill("plain", "p", 1, time.Hour)
 	require.Nil(t, next(), "no queue has a maximum")
 	b.policy("empty", false, 0, 0, 10, 3600)
 	require.Nil(t, next(), "and nothing waits in this one")
 	b.policy("q", false, 0, 0, 3600, 3600)
-	b.fill("q", "p", 1, 50*time.Minute)
+	b.Fill("q", "p", 1, 50*time.Minute)
 	require.InDelta(t, 600, next().Seconds(), 60)
-	b.fill("q", "older", 1, 2*time.Hour)
+	b.Fill("q", "older", 1, 2*time.Hour)
 	require.Zero(t, *next())
 }
 
@@ -272,12 +272,10 @@ func TestMaintenanceReadsLittleMoreThanItDeletes(t *testing.T) {
 
 func testMaintenanceReads(t *testing.T, analyzed bool) {
 	t.Helper()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	b.policy("q", true, 3600, 60, 60, 3600)
-	pid := b.fill("q", "deep", 1, time.Minute)
-	session, err := b.db.Session(t.Context())
-	require.NoError(t, err)
-	defer func() { _ = session.Close(context.WithoutCancel(t.Context())) }()
+	pid := b.Fill("q", "deep", 1, time.Minute)
+	session := b.Session()
 	queue := `(SELECT id FROM queen.queues WHERE name = 'q')`
 	partition := "'" + pid.String() + "'"
 	before := "'" + pid.String()[:24] + "000000000000'"
@@ -309,65 +307,37 @@ func testMaintenanceReads(t *testing.T, analyzed bool) {
 		{"shared sidecar step", `SELECT queen.log_txns_shared_step_v1(` + several + `, now(), 1000)`, 25, 0, 2*351 + 35, 0},
 		{"forecast", `SELECT queen.log_retention_forecast_v1(` + partition + `, NULL, now() - interval '3000 s')`, 10, 3 * 1010, 0, 0},
 	}
+	tables := []string{"log_partitions", "log_segments", "log_txns", "log_consumers"}
 	if analyzed {
-		b.exec(`ANALYZE`)
+		b.Exec(`ANALYZE`)
 	}
 	for _, c := range calls {
 		for range 6 { // cache the plans while the tables are empty
-			b.readsOfCall(session, c.call)
+			b.ReadsOf(session, tables, c.call)
 		}
 	}
-	b.exec(`INSERT INTO queen.log_partitions (id, queue_id, name, last_offset, oldest_live_at, oldest_txn_at)
+	b.Exec(`INSERT INTO queen.log_partitions (id, queue_id, name, last_offset, oldest_live_at, oldest_txn_at)
 		SELECT md5(g::TEXT)::UUID, ` + queue + `, 'idle' || g, 9, now(), now() FROM generate_series(1, 3000) AS g`)
-	b.exec(`INSERT INTO queen.log_segments SELECT id, 0, 9, oldest_live_at, '1' FROM queen.log_partitions WHERE name LIKE 'idle%'`)
-	b.exec(`INSERT INTO queen.log_txns SELECT id, 0, 9, oldest_live_at, '1' FROM queen.log_partitions WHERE name LIKE 'idle%'`)
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group) SELECT id, 'abandoned' FROM queen.log_partitions WHERE name LIKE 'idle%'`)
-	b.exec(`DELETE FROM queen.log_segments WHERE partition_id = $1`, pid)
-	b.exec(`DELETE FROM queen.log_txns WHERE partition_id = $1`, pid)
+	b.Exec(`INSERT INTO queen.log_segments SELECT id, 0, 9, oldest_live_at, '1' FROM queen.log_partitions WHERE name LIKE 'idle%'`)
+	b.Exec(`INSERT INTO queen.log_txns SELECT id, 0, 9, oldest_live_at, '1' FROM queen.log_partitions WHERE name LIKE 'idle%'`)
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group) SELECT id, 'abandoned' FROM queen.log_partitions WHERE name LIKE 'idle%'`)
+	b.Exec(`DELETE FROM queen.log_segments WHERE partition_id = $1`, pid)
+	b.Exec(`DELETE FROM queen.log_txns WHERE partition_id = $1`, pid)
 	// Each blob takes three TOAST chunks.
-	b.exec(`INSERT INTO queen.log_segments SELECT $1, g, g, now() - (4000 - g) * interval '1 s', convert_to(repeat('x', 5000), 'UTF8') FROM generate_series(0, 2999) AS g`, pid)
-	b.exec(`INSERT INTO queen.log_txns SELECT $1, g, g, now() - (4000 - g) * interval '1 s', '1' FROM generate_series(0, 2999) AS g`, pid)
-	b.exec(`UPDATE queen.log_partitions SET last_offset = 2999, oldest_live_at = now() - interval '50 s', oldest_txn_at = now() - interval '50 s' WHERE id = $1`, pid)
-	b.cursor(pid, "g", 2999)
+	b.Exec(`INSERT INTO queen.log_segments SELECT $1, g, g, now() - (4000 - g) * interval '1 s', convert_to(repeat('x', 5000), 'UTF8') FROM generate_series(0, 2999) AS g`, pid)
+	b.Exec(`INSERT INTO queen.log_txns SELECT $1, g, g, now() - (4000 - g) * interval '1 s', '1' FROM generate_series(0, 2999) AS g`, pid)
+	b.Exec(`UPDATE queen.log_partitions SET last_offset = 2999, oldest_live_at = now() - interval '50 s', oldest_txn_at = now() - interval '50 s' WHERE id = $1`, pid)
+	b.Cursor(pid, "g", 2999)
 	for _, c := range calls {
-		got := b.readsOfCall(session, c.call)
-		require.LessOrEqual(t, got["log_partitions"].rows, c.partitions, "%s: partitions", c.name)
-		require.LessOrEqual(t, got["log_segments"].rows, c.segments, "%s: segments", c.name)
-		require.LessOrEqual(t, got["log_segments"].chunks, c.toast, "%s: chunks", c.name)
-		require.LessOrEqual(t, got["log_txns"].rows, c.sidecar, "%s: sidecar rows", c.name)
+		got := b.ReadsOf(session, tables, c.call)
+		require.LessOrEqual(t, got["log_partitions"].Rows, c.partitions, "%s: partitions", c.name)
+		require.LessOrEqual(t, got["log_segments"].Rows, c.segments, "%s: segments", c.name)
+		require.LessOrEqual(t, got["log_segments"].Chunks, c.toast, "%s: chunks", c.name)
+		require.LessOrEqual(t, got["log_txns"].Rows, c.sidecar, "%s: sidecar rows", c.name)
 		for table, r := range got {
-			require.Zero(t, r.scans, "%s: sequential scans of %s", c.name, table)
+			require.Zero(t, r.Scans, "%s: sequential scans of %s", c.name, table)
 		}
 	}
-}
-
-// readsOfCall returns how much a call reads from each table. The call is rolled back.
-func (b *retentionBench) readsOfCall(session *pgx.Conn, call string) map[string]reads {
-	b.t.Helper()
-	ctx := b.t.Context()
-	tx, err := session.Begin(ctx)
-	require.NoError(b.t, err)
-	defer func() { _ = tx.Rollback(ctx) }()
-	tables := []string{"log_partitions", "log_segments", "log_txns", "log_consumers"}
-	all := func() map[string]reads {
-		m := map[string]reads{}
-		for _, table := range tables {
-			m[table], err = readsOf(ctx, tx, table)
-			require.NoError(b.t, err)
-		}
-		return m
-	}
-	before := all()
-	_, err = tx.Exec(ctx, call)
-	require.NoError(b.t, err, call)
-	after := all()
-	for _, table := range tables {
-		after[table] = reads{
-			scans: after[table].scans - before[table].scans, rows: after[table].rows - before[table].rows,
-			chunks: after[table].chunks - before[table].chunks,
-		}
-	}
-	return after
 }
 
 // A group that reads the queue holds back partitions in which it has no cursor yet, as far back as
@@ -389,28 +359,28 @@ func TestGroupWithoutCursorHoldsBackRetention(t *testing.T) {
 		"it has no cursor at all":       {record + `SELECT tenant_id, 'away', id, '', 'all', 'epoch' FROM queen.queues WHERE name = $1`, false, 0},
 		"it is a reader without record": {`SELECT 1 FROM queen.queues WHERE name = $1`, true, 3},
 	}
-	b := setupRetention(t)
+	b := setupLeader(t)
 	n := 0
 	for name, tc := range cases {
 		n++
 		queue := fmt.Sprintf("q%d", n)
-		pid := b.fill(queue, "new", 10, 3*time.Hour, 2*time.Hour, 2*time.Hour)
-		b.cursor(pid, "here", 29)
-		old := b.fill(queue, "old", 10, time.Minute)
+		pid := b.Fill(queue, "new", 10, 3*time.Hour, 2*time.Hour, 2*time.Hour)
+		b.Cursor(pid, "here", 29)
+		old := b.Fill(queue, "old", 10, time.Minute)
 		if tc.reads {
-			b.cursor(old, "away", 9)
+			b.Cursor(old, "away", 9)
 		}
 		b.policy(queue, true, 0, 3600, 0, 3600)
-		b.exec(`UPDATE queen.queues SET namespace = name WHERE name = $1`, queue)
-		b.exec(tc.record, queue)
+		b.Exec(`UPDATE queen.queues SET namespace = name WHERE name = $1`, queue)
+		b.Exec(tc.record, queue)
 
-		var q store.QueuePlan
+		var q retention.QueuePlan
 		for _, q = range b.plan().Queues {
 			if q.Name == queue {
 				break
 			}
 		}
-		page, err := b.m.RetentionPage(t.Context(), q, store.LaneKey{}, store.LaneKey{}, 10)
+		page, err := b.m.RetentionPage(t.Context(), q, retention.PartitionKey{}, retention.PartitionKey{}, 10)
 		require.NoError(t, err)
 		require.Equal(t, 1, page.Examined, name)
 		require.Equal(t, tc.goes > 0, len(page.Due) > 0, name)
@@ -421,34 +391,34 @@ func TestGroupWithoutCursorHoldsBackRetention(t *testing.T) {
 // Queue-mode consumers have no start time, so they hold back every message of a new partition.
 func TestReadersWithoutAGroupHoldNewPartitions(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	pid := b.fill("q", "new", 10, 3*time.Hour)
-	b.cursor(pid, "here", 9)
-	b.cursor(b.fill("q", "old", 10, time.Minute), "__QUEUE_MODE__", 9)
-	b.exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
+	b := setupLeader(t)
+	pid := b.Fill("q", "new", 10, 3*time.Hour)
+	b.Cursor(pid, "here", 9)
+	b.Cursor(b.Fill("q", "old", 10, time.Minute), "__QUEUE_MODE__", 9)
+	b.Exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
 		SELECT '__QUEUE_MODE__', id, 'all', now() FROM queen.queues WHERE name = 'q'`)
 	require.Zero(t, b.step(pid, nil, ago(time.Hour), 10).Deleted)
-	b.cursor(pid, "__QUEUE_MODE__", 9)
+	b.Cursor(pid, "__QUEUE_MODE__", 9)
 	require.EqualValues(t, 1, b.step(pid, nil, ago(time.Hour), 10).Deleted)
 }
 
 // A manually set watermark of -infinity must not block the maintenance of other partitions.
 func TestInfiniteWatermarkIsProcessed(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	pid := b.fill("q", "p", 10, 3*time.Hour, time.Minute)
+	b := setupLeader(t)
+	pid := b.Fill("q", "p", 10, 3*time.Hour, time.Minute)
 	b.policy("q", true, 3600, 0, 3600, 3600)
-	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = '-infinity', oldest_txn_at = '-infinity' WHERE id = $1`, pid)
+	b.Exec(`UPDATE queen.log_partitions SET oldest_live_at = '-infinity', oldest_txn_at = '-infinity' WHERE id = $1`, pid)
 	q := b.plan().Queues[0]
 	require.True(t, q.LiveDue && q.TxnsDue && q.EvictDue)
 	next, err := b.m.NextEviction(t.Context())
 	require.NoError(t, err)
 	require.Zero(t, *next)
-	for _, read := range []func() (store.Page, error){
-		func() (store.Page, error) {
-			return b.m.RetentionPage(t.Context(), q, store.LaneKey{}, store.LaneKey{}, 10)
+	for _, read := range []func() (retention.Page, error){
+		func() (retention.Page, error) {
+			return b.m.RetentionPage(t.Context(), q, retention.PartitionKey{}, retention.PartitionKey{}, 10)
 		},
-		func() (store.Page, error) { return b.m.TxnsPage(t.Context(), q, store.LaneKey{}, 10) },
+		func() (retention.Page, error) { return b.m.TxnsPage(t.Context(), q, retention.PartitionKey{}, 10) },
 	} {
 		page, err := read()
 		require.NoError(t, err)
@@ -457,5 +427,5 @@ func TestInfiniteWatermarkIsProcessed(t *testing.T) {
 	b.step(pid, q.All, nil, 10)
 	_, err = b.m.TxnsStep(t.Context(), pid, *q.Txns, 10)
 	require.NoError(t, err)
-	require.Zero(t, b.wrong())
+	require.Zero(t, b.WrongWatermarks())
 }

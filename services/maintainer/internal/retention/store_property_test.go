@@ -1,4 +1,4 @@
-package store_test
+package retention_test
 
 import (
 	"context"
@@ -15,25 +15,27 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
+	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
 // run is one random sequence of operations on a queue, applied to the database and the model.
 type run struct {
 	*rapid.T
-	b          *retentionBench
+	b          *bench
 	queue      string
 	partitions map[string]*partitionModel
 	shared     int64 // deleted frames that the history must record for the queue as a whole
 }
 
-func (r *run) ctx() context.Context { return r.b.t.Context() }
+func (r *run) ctx() context.Context { return r.b.T.Context() }
 
 // Any sequence of pushes, pops, configuration changes and maintenance steps must match the model.
 // Each rule deletes exactly what it should, start offsets and watermarks are always exact, no
 // offset is reused, and the history counts every deletion.
 func TestMaintenanceBehavesLikeTheModel(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	b.disableLockTimeout()
 	var runs atomic.Int64
 	rapid.Check(t, func(t *rapid.T) {
@@ -65,10 +67,10 @@ func (r *run) push() {
 	var segs []store.PushSegment
 	for _, name := range []string{"a", "b", "c"} {
 		if rapid.Bool().Draw(r.T, "push to "+name) {
-			segs = append(segs, fresh(r.queue, name, rapid.IntRange(1, 4).Draw(r.T, "frames")))
+			segs = append(segs, sqltest.Fresh(r.queue, name, rapid.IntRange(1, 4).Draw(r.T, "frames")))
 		}
 	}
-	results, err := r.b.store.PushMulti(r.ctx(), segs)
+	results, err := r.b.Store.PushBundle(r.ctx(), segs, store.WaitForLocks)
 	require.NoError(r, err)
 	for i, v := range results {
 		l := r.partitions[segs[i].Partition]
@@ -86,9 +88,8 @@ func (r *run) push() {
 func (r *run) pop() {
 	name, l := r.partition()
 	group := rapid.SampledFrom([]string{"g", "h"}).Draw(r.T, "group")
-	p := popArgs(group, rapid.IntRange(1, 8).Draw(r.T, "budget"))
-	p.AutoAck = true
-	popped, err := r.b.store.PopSpecific(r.ctx(), r.queue, name, p)
+	p := store.Pop{Tenant: store.DefaultTenant(), Group: group, Budget: rapid.IntRange(1, 8).Draw(r.T, "budget"), AutoAck: true}
+	popped, err := r.b.Store.PopSpecific(r.ctx(), r.queue, name, p)
 	require.NoError(r, err)
 	if !l.exists() {
 		require.Empty(r, popped)
@@ -140,8 +141,7 @@ func (r *run) configure() {
 		"completedRetentionSeconds": window.Draw(r.T, "completed"), "maxWaitTimeSeconds": window.Draw(r.T, "wait"),
 	})
 	require.NoError(r, err)
-	_, err = r.b.store.Configure(r.ctx(), store.DefaultTenant(), r.queue, options, false)
-	require.NoError(r, err)
+	r.exec(sqltest.ConfigureQueue, r.queue, options, store.DefaultTenant())
 }
 
 // cutoff draws nil or a time in the partition's history. A segment created exactly at the cutoff is
@@ -179,12 +179,12 @@ func (r *run) step(l *partitionModel, all, completed *time.Time, rows int) bool 
 }
 
 // took applies a step to the model and compares it with the database's result.
-func (r *run) took(l *partitionModel, got store.Step, bound int64, rows int) []stretch {
+func (r *run) took(l *partitionModel, got retention.Step, bound int64, rows int) []stretch {
 	gone, left, frames, done := cut(l.segments, bound, rows)
 	if len(gone) > 0 {
 		l.start = gone[len(gone)-1].end + 1
 	}
-	require.Equal(r, store.Step{
+	require.Equal(r, retention.Step{
 		Deleted: int64(len(gone)), Messages: frames, Bytes: int64(len(gone)), NewStart: &l.start, Done: done,
 	}, got)
 	l.segments, l.frames = left, l.frames+frames
@@ -219,7 +219,7 @@ func (r *run) sidecarStep(l *partitionModel, cutoff time.Time, rows int) bool {
 	if len(gone) > 0 {
 		l.txns = gone[len(gone)-1].end + 1
 	}
-	require.Equal(r, store.Step{
+	require.Equal(r, retention.Step{
 		Deleted: int64(len(gone)), Messages: frames, Bytes: 16 * frames, NewStart: &l.txns, Done: done,
 	}, got)
 	l.sidecar = left
@@ -259,7 +259,7 @@ func (r *run) sharedSidecar() {
 
 // sharedStep applies a shared step to the model. side returns the rows of a partition, their start
 // offset, and the offset below which they are due.
-func (r *run) sharedStep(rows int, side func(l *partitionModel) (*[]stretch, *int64, int64)) (want store.SharedStep) {
+func (r *run) sharedStep(rows int, side func(l *partitionModel) (*[]stretch, *int64, int64)) (want retention.SharedStep) {
 	total := 0
 	r.onEach(r.ids(), func(l *partitionModel) bool {
 		stretches, start, bound := side(l)
@@ -288,7 +288,7 @@ func (r *run) sharedStep(rows int, side func(l *partitionModel) (*[]stretch, *in
 func (r *run) cycle() {
 	plan, err := r.b.m.Plan(r.ctx())
 	require.NoError(r, err)
-	at := slices.IndexFunc(plan.Queues, func(q store.QueuePlan) bool { return q.Name == r.queue })
+	at := slices.IndexFunc(plan.Queues, func(q retention.QueuePlan) bool { return q.Name == r.queue })
 	if at < 0 {
 		return
 	}
@@ -299,20 +299,20 @@ func (r *run) cycle() {
 	})
 	examined := r.due(func(l *partitionModel) bool { return past(l.segments, q.All) || past(l.segments, q.Completed) })
 	require.Equal(r, len(examined) > 0, q.LiveDue)
-	require.Equal(r, due, r.pages(len(examined), func(after store.LaneKey) (store.Page, error) {
-		return r.b.m.RetentionPage(r.ctx(), q, after, store.LaneKey{}, 2)
+	require.Equal(r, due, r.pages(len(examined), func(after retention.PartitionKey) (retention.Page, error) {
+		return r.b.m.RetentionPage(r.ctx(), q, after, retention.PartitionKey{}, 2)
 	}))
 	r.onEach(due, func(l *partitionModel) bool { return r.step(l, q.All, q.Completed, 2) })
 
 	due = r.due(func(l *partitionModel) bool { return past(l.sidecar, q.Txns) })
 	require.Equal(r, len(due) > 0, q.TxnsDue)
-	require.Equal(r, due, r.pages(len(due), func(after store.LaneKey) (store.Page, error) {
+	require.Equal(r, due, r.pages(len(due), func(after retention.PartitionKey) (retention.Page, error) {
 		return r.b.m.TxnsPage(r.ctx(), q, after, 2)
 	}))
 	r.onEach(due, func(l *partitionModel) bool { return r.sidecarStep(l, *q.Txns, 2) })
 
 	due = r.due(func(l *partitionModel) bool { return past(l.segments, q.MaxWait) })
-	require.Equal(r, due, r.pages(len(due), func(after store.LaneKey) (store.Page, error) {
+	require.Equal(r, due, r.pages(len(due), func(after retention.PartitionKey) (retention.Page, error) {
 		return r.b.m.EvictPage(r.ctx(), q, after, 2)
 	}))
 	r.onEach(due, func(l *partitionModel) bool { return r.evictStep(l, *q.MaxWait, 2) })
@@ -335,9 +335,9 @@ func (r *run) due(ok func(l *partitionModel) bool) []uuid.UUID {
 }
 
 // pages reads pages of two until the end.
-func (r *run) pages(examined int, next func(after store.LaneKey) (store.Page, error)) []uuid.UUID {
+func (r *run) pages(examined int, next func(after retention.PartitionKey) (retention.Page, error)) []uuid.UUID {
 	ids := []uuid.UUID{}
-	var key store.LaneKey
+	var key retention.PartitionKey
 	for {
 		p, err := next(key)
 		require.NoError(r, err)
@@ -362,7 +362,7 @@ func (r *run) onEach(ids []uuid.UUID, step func(l *partitionModel) bool) {
 // cleanup checks that only partitions without segments are deleted, and resets them in the model.
 func (r *run) cleanup() {
 	cutoff := time.Now().Add(-time.Duration(rapid.IntRange(0, 1000).Draw(r.T, "window")) * time.Second)
-	_, err := r.b.m.CleanupStep(r.ctx(), cutoff, store.LaneKey{}, 1000)
+	_, err := r.b.m.CleanupStep(r.ctx(), cutoff, retention.PartitionKey{}, 1000)
 	require.NoError(r, err)
 	left := r.states()
 	for name, l := range r.partitions {
@@ -396,7 +396,7 @@ func (r *run) compare() {
 
 func (r *run) states() map[uuid.UUID]string {
 	states := map[uuid.UUID]string{}
-	require.NoError(r, r.b.db.Do(r.ctx(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+	require.NoError(r, r.b.DB.Do(r.ctx(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, partitionState, r.ids())
 		if err != nil {
 			return err
@@ -412,15 +412,10 @@ func (r *run) states() map[uuid.UUID]string {
 	return states
 }
 
-func (r *run) exec(sql string, args ...any) {
-	require.NoError(r, r.b.db.Do(r.ctx(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		_, err := conn.Exec(ctx, sql, args...)
-		return err
-	}))
-}
+func (r *run) exec(sql string, args ...any) { require.NoError(r, r.b.Try(sql, args...)) }
 
 func (r *run) one(dest []any, sql string, args ...any) {
-	require.NoError(r, r.b.db.Do(r.ctx(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+	require.NoError(r, r.b.DB.Do(r.ctx(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, sql, args...).Scan(dest...)
 	}))
 }

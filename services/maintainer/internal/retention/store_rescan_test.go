@@ -1,4 +1,4 @@
-package store_test
+package retention_test
 
 import (
 	"context"
@@ -11,12 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
+	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
-func (b *retentionBench) walk(after uuid.UUID, limit int, deep bool) store.Walk {
-	b.t.Helper()
-	w, err := b.m.WalkStep(b.t.Context(), after, limit, deep)
-	require.NoError(b.t, err)
+func (b *bench) walk(after uuid.UUID, limit int, deep bool) retention.Walk {
+	b.T.Helper()
+	w, err := b.m.WalkStep(b.T.Context(), after, limit, deep)
+	require.NoError(b.T, err)
 	return w
 }
 
@@ -43,12 +45,12 @@ func TestRescanRepairsWatermarks(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupRetention(t)
-			b.fill("q", "a", 10, 2*time.Hour, time.Hour)
-			b.fill("q", "b", 10, 3*time.Hour, time.Hour)
-			require.Equal(t, store.Walk{Last: b.last(), Examined: 2, End: true}, b.walk(uuid.Nil, 10, true), "nothing to do")
-			b.exec(tc.damage)
-			require.NotZero(t, b.wrong())
+			b := setupLeader(t)
+			b.Fill("q", "a", 10, 2*time.Hour, time.Hour)
+			b.Fill("q", "b", 10, 3*time.Hour, time.Hour)
+			require.Equal(t, retention.Walk{Last: b.last(), Examined: 2, End: true}, b.walk(uuid.Nil, 10, true), "nothing to do")
+			b.Exec(tc.damage)
+			require.NotZero(t, b.WrongWatermarks())
 			w := b.walk(uuid.Nil, 10, false)
 			if tc.shallow {
 				require.Equal(t, 2, w.Repaired)
@@ -56,24 +58,24 @@ func TestRescanRepairsWatermarks(t *testing.T) {
 				require.Zero(t, w.Repaired)
 				require.Equal(t, 2, b.walk(uuid.Nil, 10, true).Repaired)
 			}
-			require.Zero(t, b.wrong())
-			require.Equal(t, store.Walk{Last: b.last(), Examined: 2, End: true}, b.walk(uuid.Nil, 10, true), "nothing is left")
+			require.Zero(t, b.WrongWatermarks())
+			require.Equal(t, retention.Walk{Last: b.last(), Examined: 2, End: true}, b.walk(uuid.Nil, 10, true), "nothing is left")
 		})
 	}
 }
 
 // last returns the highest partition id.
-func (b *retentionBench) last() (id uuid.UUID) {
-	b.t.Helper()
-	b.one([]any{&id}, `SELECT id FROM queen.log_partitions ORDER BY id DESC LIMIT 1`)
+func (b *bench) last() (id uuid.UUID) {
+	b.T.Helper()
+	b.One([]any{&id}, `SELECT id FROM queen.log_partitions ORDER BY id DESC LIMIT 1`)
 	return id
 }
 
 func TestRescanAcceptsEmptyPartition(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	require.Equal(t, store.Walk{Last: uuid.Nil, End: true}, b.walk(uuid.Nil, 10, true), "no partition at all")
-	pid := b.fill("q", "p", 10, time.Hour)
+	b := setupLeader(t)
+	require.Equal(t, retention.Walk{Last: uuid.Nil, End: true}, b.walk(uuid.Nil, 10, true), "no partition at all")
+	pid := b.Fill("q", "p", 10, time.Hour)
 	b.step(pid, ago(0), nil, 10)
 	_, err := b.m.TxnsStep(t.Context(), pid, time.Now(), 10)
 	require.NoError(t, err)
@@ -84,14 +86,14 @@ func TestRescanAcceptsEmptyPartition(t *testing.T) {
 // Steps proceed by id. A step repairs at most 100 partitions, and the next continues after them.
 func TestRescanIsBounded(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	const partitions, repairs = 150, 100
 	var segs []store.PushSegment
 	for i := range partitions {
-		segs = append(segs, fresh("q", fmt.Sprint("partition", i), 1))
+		segs = append(segs, sqltest.Fresh("q", fmt.Sprint("partition", i), 1))
 	}
-	b.push(segs...)
-	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL`)
+	b.Push(segs...)
+	b.Exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL`)
 
 	w := b.walk(uuid.Nil, 30, false)
 	require.Equal(t, []any{30, 30, false}, []any{w.Examined, w.Repaired, w.End})
@@ -100,12 +102,12 @@ func TestRescanIsBounded(t *testing.T) {
 	w = b.walk(w.Last, 1000, false)
 	require.Equal(t, []any{20, 20, true}, []any{w.Examined, w.Repaired, w.End})
 	require.Equal(t, b.last(), w.Last)
-	require.Zero(t, b.wrong())
+	require.Zero(t, b.WrongWatermarks())
 	w = b.walk(uuid.Nil, partitions, false)
 	require.False(t, w.End, "there might be another")
 	require.True(t, b.walk(w.Last, partitions, false).End)
 
-	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL`)
+	b.Exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL`)
 	w = b.walk(uuid.Nil, repairs, false)
 	require.Equal(t, repairs, w.Repaired)
 	require.Equal(t, repairs, w.Examined)
@@ -115,9 +117,9 @@ func TestRescanIsBounded(t *testing.T) {
 // A partition that a push has locked is left for the next rescan.
 func TestRescanSkipsLockedPartitions(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	first, second := b.fill("q", "a", 1, time.Hour), b.fill("q", "b", 1, time.Hour)
-	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL`)
+	b := setupLeader(t)
+	first, second := b.Fill("q", "a", 1, time.Hour), b.Fill("q", "b", 1, time.Hour)
+	b.Exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL`)
 	b.holding(first, func(context.Context, pgx.Tx) {
 		w := b.walk(uuid.Nil, 10, false)
 		require.Equal(t, []int{1, 1}, []int{w.Repaired, w.Skipped})
@@ -125,15 +127,15 @@ func TestRescanSkipsLockedPartitions(t *testing.T) {
 	require.NotNil(t, b.partition(second).Live)
 	require.Nil(t, b.partition(first).Live)
 	require.Equal(t, 1, b.walk(uuid.Nil, 10, false).Repaired)
-	require.Zero(t, b.wrong())
+	require.Zero(t, b.WrongWatermarks())
 }
 
 // holding runs fn in a transaction that has locked a partition as a push does, then commits it.
-func (b *retentionBench) holding(pid uuid.UUID, fn func(ctx context.Context, tx pgx.Tx)) {
-	b.t.Helper()
-	b.inTx(func(ctx context.Context, tx pgx.Tx) {
+func (b *bench) holding(pid uuid.UUID, fn func(ctx context.Context, tx pgx.Tx)) {
+	b.T.Helper()
+	b.InTx(func(ctx context.Context, tx pgx.Tx) {
 		_, err := tx.Exec(ctx, `SELECT FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`, pid)
-		require.NoError(b.t, err)
+		require.NoError(b.T, err)
 		fn(ctx, tx)
 	})
 }

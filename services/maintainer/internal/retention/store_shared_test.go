@@ -1,4 +1,4 @@
-package store_test
+package retention_test
 
 import (
 	"context"
@@ -13,46 +13,48 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
+	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
 // sharedKind is one of the three shared steps, with everything older than a minute due.
 type sharedKind struct {
 	table   string
 	shallow int // the most due rows of a partition
-	step    func(b *retentionBench, pids []uuid.UUID, rows int) (store.SharedStep, error)
+	step    func(b *bench, pids []uuid.UUID, rows int) (retention.SharedStep, error)
 }
 
 var sharedKinds = map[string]sharedKind{
-	"retention": {"queen.log_segments", 50, func(b *retentionBench, pids []uuid.UUID, rows int) (store.SharedStep, error) {
-		return b.m.SharedRetentionStep(b.t.Context(), b.idOfQueue("q"), pids, ago(time.Minute), nil, rows)
+	"retention": {"queen.log_segments", 50, func(b *bench, pids []uuid.UUID, rows int) (retention.SharedStep, error) {
+		return b.m.SharedRetentionStep(b.T.Context(), b.idOfQueue("q"), pids, ago(time.Minute), nil, rows)
 	}},
-	"eviction": {"queen.log_segments", 50, func(b *retentionBench, pids []uuid.UUID, rows int) (store.SharedStep, error) {
-		return b.m.SharedEvictStep(b.t.Context(), b.idOfQueue("q"), pids, *ago(time.Minute), rows)
+	"eviction": {"queen.log_segments", 50, func(b *bench, pids []uuid.UUID, rows int) (retention.SharedStep, error) {
+		return b.m.SharedEvictStep(b.T.Context(), b.idOfQueue("q"), pids, *ago(time.Minute), rows)
 	}},
-	"sidecar": {"queen.log_txns", 350, func(b *retentionBench, pids []uuid.UUID, rows int) (store.SharedStep, error) {
-		return b.m.SharedTxnsStep(b.t.Context(), pids, *ago(time.Minute), rows)
+	"sidecar": {"queen.log_txns", 350, func(b *bench, pids []uuid.UUID, rows int) (retention.SharedStep, error) {
+		return b.m.SharedTxnsStep(b.T.Context(), pids, *ago(time.Minute), rows)
 	}},
 }
 
-func (b *retentionBench) idOfQueue(name string) (id uuid.UUID) {
-	b.t.Helper()
-	b.one([]any{&id}, `SELECT id FROM queen.queues WHERE name = $1`, name)
+func (b *bench) idOfQueue(name string) (id uuid.UUID) {
+	b.T.Helper()
+	b.One([]any{&id}, `SELECT id FROM queen.queues WHERE name = $1`, name)
 	return id
 }
 
 // due creates a partition of queue q for each list of sizes, in id order. Each size is that of an old
 // segment and its sidecar row, and a new one of each follows them.
-func (b *retentionBench) due(partitions ...[]int) (pids []uuid.UUID) {
-	b.t.Helper()
+func (b *bench) due(partitions ...[]int) (pids []uuid.UUID) {
+	b.T.Helper()
 	b.policy("q", true, 60, 0, 0, 3600)
 	for i, sizes := range partitions {
 		pid := uuid.UUID{15: byte(i + 1)}
-		b.exec(`INSERT INTO queen.log_partitions (id, queue_id, name, last_offset) VALUES ($1, $2, $3, $4)`, pid, b.idOfQueue("q"), fmt.Sprint(i), len(sizes))
+		b.Exec(`INSERT INTO queen.log_partitions (id, queue_id, name, last_offset) VALUES ($1, $2, $3, $4)`, pid, b.idOfQueue("q"), fmt.Sprint(i), len(sizes))
 		for _, table := range []string{"queen.log_segments", "queen.log_txns"} {
-			b.exec(`INSERT INTO `+table+` SELECT $1, n - 1, n - 1, now() + CASE WHEN size > 0 THEN interval '-1 hour' ELSE '1 hour' END,
+			b.Exec(`INSERT INTO `+table+` SELECT $1, n - 1, n - 1, now() + CASE WHEN size > 0 THEN interval '-1 hour' ELSE '1 hour' END,
 				convert_to(repeat('x', size), 'UTF8') FROM unnest($2::INT[] || 0) WITH ORDINALITY AS u (size, n)`, pid, sizes)
 		}
-		b.mark(pid)
+		b.RecomputeWatermarks(pid)
 		pids = append(pids, pid)
 	}
 	return pids
@@ -62,7 +64,7 @@ func TestSharedStepsAreBounded(t *testing.T) { //nolint:tparallel // the cases s
 	t.Parallel()
 	const mib = 1 << 20
 	small := func(n int) []int { return slices.Repeat([]int{1}, n) }
-	b := setupRetention(t)
+	b := setupLeader(t)
 	for kind, k := range sharedKinds {
 		for name, c := range map[string]struct {
 			partitions [][]int
@@ -82,7 +84,7 @@ func TestSharedStepsAreBounded(t *testing.T) { //nolint:tparallel // the cases s
 				pids := b.due(c.partitions...)
 				got, err := k.step(b, pids, c.rows)
 				require.NoError(t, err)
-				var want store.SharedStep
+				var want retention.SharedStep
 				for i, pid := range pids {
 					left := len(c.partitions[i]) + 1
 					switch c.want[i] {
@@ -97,10 +99,10 @@ func TestSharedStepsAreBounded(t *testing.T) { //nolint:tparallel // the cases s
 					case 'a':
 						want.Alone = append(want.Alone, pid)
 					}
-					require.EqualValues(t, left, b.count(`SELECT count(*) FROM `+k.table+` WHERE partition_id = $1`, pid), "partition %d", i)
+					require.EqualValues(t, left, b.Count(`SELECT count(*) FROM `+k.table+` WHERE partition_id = $1`, pid), "partition %d", i)
 				}
 				require.Equal(t, want, got)
-				require.Zero(t, b.wrong())
+				require.Zero(t, b.WrongWatermarks())
 			})
 		}
 	}
@@ -109,19 +111,19 @@ func TestSharedStepsAreBounded(t *testing.T) { //nolint:tparallel // the cases s
 // A push that has not committed holds one partition, and another one is gone.
 func TestSharedStepsSkipLockedPartitions(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	for kind, k := range sharedKinds {
 		b := b.reset(t)
-		pids := []uuid.UUID{b.fill("q", "locked", 1, time.Hour), b.fill("q", "free", 1, time.Hour), uuid.New()}
-		b.inTx(func(ctx context.Context, tx pgx.Tx) {
-			require.NoError(t, pushIn(ctx, tx, []store.PushSegment{fresh("q", "locked", 1)}))
+		pids := []uuid.UUID{b.Fill("q", "locked", 1, time.Hour), b.Fill("q", "free", 1, time.Hour), uuid.New()}
+		b.InTx(func(ctx context.Context, tx pgx.Tx) {
+			require.NoError(t, pushIn(ctx, tx, "locked"))
 			got, err := k.step(b, pids, 10)
 			require.NoError(t, err, kind)
 			require.Equal(t, []uuid.UUID{pids[0], pids[2]}, got.Alone, kind)
 			require.EqualValues(t, 1, got.Deleted, kind)
 		})
-		require.EqualValues(t, 2, b.count(`SELECT count(*) FROM `+k.table), kind)
-		require.Zero(t, b.wrong(), kind)
+		require.EqualValues(t, 2, b.Count(`SELECT count(*) FROM `+k.table), kind)
+		require.Zero(t, b.WrongWatermarks(), kind)
 	}
 }
 
@@ -129,39 +131,39 @@ func TestSharedStepsSkipLockedPartitions(t *testing.T) {
 // rows with that first snapshot, it would take the partition for empty.
 func TestSharedStepsSeeAPushThatPrecedesTheirLocks(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	b.disableLockTimeout()
 	for _, call := range []string{
 		`queen.log_retention_shared_step_v1((SELECT id FROM queen.queues), %s, now() - interval '1 minute', NULL, 10, NULL)`,
 		`queen.log_txns_shared_step_v1(%s, now() - interval '1 minute', 10)`,
 	} {
 		b := b.reset(t)
-		b.fill("q", "p", 1, time.Hour)
+		b.Fill("q", "p", 1, time.Hour)
 		done := make(chan error, 1)
-		b.inTx(func(ctx context.Context, tx pgx.Tx) {
-			require.NoError(t, pushIn(ctx, tx, []store.PushSegment{fresh("q", "p", 1)}))
+		b.InTx(func(ctx context.Context, tx pgx.Tx) {
+			require.NoError(t, pushIn(ctx, tx, "p"))
 			go func() {
-				done <- b.m.Run(t.Context(), `SELECT `+fmt.Sprintf(call, `ARRAY(SELECT id FROM queen.log_partitions FOR SHARE)`))
+				done <- b.onLeader(`SELECT ` + fmt.Sprintf(call, `ARRAY(SELECT id FROM queen.log_partitions FOR SHARE)`))
 			}()
-			require.NoError(t, waitUntilBlocked(ctx, tx, 1))
+			require.NoError(t, sqltest.WaitUntilBlocked(ctx, tx, 1))
 		})
 		require.NoError(t, <-done)
-		require.EqualValues(t, 1, b.count(`SELECT log_start + txns_start FROM queen.log_partitions`))
-		require.Zero(t, b.wrong())
+		require.EqualValues(t, 1, b.Count(`SELECT log_start + txns_start FROM queen.log_partitions`))
+		require.Zero(t, b.WrongWatermarks())
 	}
 }
 
 func TestHistoryOfSharedSteps(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	tenant := uuid.New()
 	var pids []uuid.UUID
 	for i, age := range []time.Duration{3 * time.Hour, 3 * time.Hour, time.Hour, time.Hour, time.Hour, 10 * time.Minute, 10 * time.Minute} {
-		pids = append(pids, b.fill("q", fmt.Sprint(i), 10, age, age))
-		b.cursor(pids[i], "g", 19)
+		pids = append(pids, b.Fill("q", fmt.Sprint(i), 10, age, age))
+		b.Cursor(pids[i], "g", 19)
 	}
-	queue, foreign := b.idOfQueue("q"), b.fill("other", "p", 1, 3*time.Hour)
-	b.exec(`UPDATE queen.queues SET tenant_id = $1`, tenant)
+	queue, foreign := b.idOfQueue("q"), b.Fill("other", "p", 1, 3*time.Hour)
+	b.Exec(`UPDATE queen.queues SET tenant_id = $1`, tenant)
 	b.step(pids[0], ago(2*time.Hour), nil, 10)
 	got, err := b.m.SharedRetentionStep(t.Context(), queue, append(pids, foreign), ago(2*time.Hour), ago(30*time.Minute), 100)
 	require.NoError(t, err)
@@ -169,26 +171,30 @@ func TestHistoryOfSharedSteps(t *testing.T) {
 	require.NoError(t, failure(b.m.SharedEvictStep(t.Context(), queue, pids, time.Now(), 100)))
 	require.NoError(t, failure(b.m.SharedEvictStep(t.Context(), queue, pids, time.Now(), 100)))
 	var rows []string
-	b.one([]any{&rows}, `SELECT array_agg(concat_ws(' ', retention_type, messages_deleted, partitions)) FROM queen.retention_history
+	b.One([]any{&rows}, `SELECT array_agg(concat_ws(' ', retention_type, messages_deleted, partitions)) FROM queen.retention_history
 		WHERE queue_id = $1 AND tenant_id = $2 AND partition_id IS NULL`, queue, tenant)
 	require.ElementsMatch(t, []string{"retention 20 1", "completed_retention 60 3", "max_wait_time_eviction 40 2"}, rows)
 
+	const (
+		deleted = `{"retentionMsgs": 40, "completedRetentionMsgs": 60, "evictionMsgs": 40, "totalMsgs": 140, "eventCount": 7}`
+		none    = `{"retentionMsgs": 0, "completedRetentionMsgs": 0, "evictionMsgs": 0, "totalMsgs": 0, "eventCount": 0}`
+	)
 	requireTotals := func(tenant uuid.UUID, queue, want string) {
 		t.Helper()
 		var totals string
-		b.one([]any{&totals}, `SELECT queen.get_retention_timeseries_v1(jsonb_build_object('_tenant', $1::UUID, 'queue', $2::TEXT)) ->> 'totals'`, tenant, queue)
+		b.One([]any{&totals}, `SELECT queen.get_retention_timeseries_v1(jsonb_build_object('_tenant', $1::UUID, 'queue', $2::TEXT)) ->> 'totals'`, tenant, queue)
 		require.JSONEq(t, want, totals)
 	}
 	for range 2 {
-		requireTotals(tenant, "", point("", 40, 60, 40, 140, 7))
-		requireTotals(tenant, "q", point("", 40, 60, 40, 140, 7))
-		requireTotals(tenant, "other", point("", 0, 0, 0, 0, 0))
-		requireTotals(store.DefaultTenant(), "", point("", 0, 0, 0, 0, 0))
-		require.NoError(t, failure(b.m.CleanupStep(t.Context(), time.Now().Add(time.Hour), store.LaneKey{}, 100)))
-		require.Zero(t, b.count(`SELECT count(*) FROM queen.log_partitions WHERE queue_id = $1`, queue))
+		requireTotals(tenant, "", deleted)
+		requireTotals(tenant, "q", deleted)
+		requireTotals(tenant, "other", none)
+		requireTotals(store.DefaultTenant(), "", none)
+		require.NoError(t, failure(b.m.CleanupStep(t.Context(), time.Now().Add(time.Hour), retention.PartitionKey{}, 100)))
+		require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_partitions WHERE queue_id = $1`, queue))
 	}
-	require.NoError(t, failure(b.store.DeleteQueue(t.Context(), tenant, "q")))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.retention_history WHERE messages_deleted > 0`))
+	b.Exec(`SELECT queen.delete_queue_v1('q', $1)`, tenant)
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.retention_history WHERE messages_deleted > 0`))
 }
 
 // afterSteps describes all that a step may change.
@@ -203,12 +209,10 @@ const afterSteps = `SELECT concat_ws(E'\n',
 // times. A shared step must change and report exactly what a step on each partition does.
 func TestSharedStepsEqualSingleSteps(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	b.policy("q", true, 60, 0, 0, 3600)
 	queue := b.idOfQueue("q")
-	session, err := b.db.Session(t.Context())
-	require.NoError(t, err)
-	defer func() { _ = session.Close(context.WithoutCancel(t.Context())) }()
+	session := b.Session()
 	ctx := t.Context()
 	rapid.Check(t, func(t *rapid.T) {
 		tx, err := session.Begin(ctx)

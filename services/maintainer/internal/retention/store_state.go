@@ -1,12 +1,10 @@
-package store
+package retention
 
 import (
 	"context"
 	"time"
 
 	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // Walk is the result of one step of the watermark rescan.
@@ -20,7 +18,7 @@ type Walk struct {
 
 // WalkStep checks the age watermarks of the next partitions by id against their offsets and repairs
 // them (log_watermark_walk_step_v1). A deep step also checks each partition's first rows.
-func (m *MaintenanceSession) WalkStep(ctx context.Context, after uuid.UUID, limit int, deep bool) (Walk, error) {
+func (m *Session) WalkStep(ctx context.Context, after uuid.UUID, limit int, deep bool) (Walk, error) {
 	w := Walk{Last: after}
 	var last *uuid.UUID
 	err := m.write(ctx, "watermark walk", `SELECT (r ->> 'last')::UUID, (r ->> 'examined')::INT, (r ->> 'repaired')::INT,
@@ -38,7 +36,7 @@ func (m *MaintenanceSession) WalkStep(ctx context.Context, after uuid.UUID, limi
 
 // ClockDue returns true at most once per interval for a name, across all replicas
 // (maintenance_clock_due_v1). Returning true restarts the interval.
-func (m *MaintenanceSession) ClockDue(ctx context.Context, name string, every time.Duration) (due bool, err error) {
+func (m *Session) ClockDue(ctx context.Context, name string, every time.Duration) (due bool, err error) {
 	err = m.write(ctx, "ask the maintenance clock", `SELECT queen.maintenance_clock_due_v1($1, $2)`, []any{name, every.Seconds()}, &due)
 	return due, err
 }
@@ -47,24 +45,17 @@ func (m *MaintenanceSession) ClockDue(ctx context.Context, name string, every ti
 const positionKey = "maintenance_position:"
 
 // Position returns where the named rescan stopped, or uuid.Nil if no position is stored.
-func (m *MaintenanceSession) Position(ctx context.Context, name string) (id uuid.UUID, err error) {
+func (m *Session) Position(ctx context.Context, name string) (id uuid.UUID, err error) {
 	err = m.row(ctx, "read the position", `SELECT COALESCE((SELECT (value #>> '{}')::UUID FROM queen.system_state WHERE key = $1), $2)`,
 		[]any{positionKey + name, uuid.Nil}, &id)
 	return id, err
 }
 
 // SetPosition stores where the named rescan stopped, so that the next leader can continue it.
-func (m *MaintenanceSession) SetPosition(ctx context.Context, name string, id uuid.UUID) error {
+func (m *Session) SetPosition(ctx context.Context, name string, id uuid.UUID) error {
 	return m.do(ctx, "keep the position", func(ctx context.Context) error {
 		_, err := m.conn.Exec(ctx, `INSERT INTO queen.system_state (key, value) VALUES ($1, to_jsonb($2::TEXT))
 			ON CONFLICT (key) DO UPDATE SET value = excluded.value, updated_at = now() RETURNING `+commitAsync, positionKey+name, id.String())
 		return err
 	})
-}
-
-// RetentionSwitchedOff counts the queues that have retention periods but retention disabled
-// (retention_switched_off_v1).
-func (s *Store) RetentionSwitchedOff(ctx context.Context) (queues int64, err error) {
-	err = sqlcall.ForAll(s.db).Row(ctx, "count queues without retention", `SELECT queen.retention_switched_off_v1()`, nil, &queues)
-	return queues, err
 }

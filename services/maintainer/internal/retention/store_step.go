@@ -1,4 +1,4 @@
-package store
+package retention
 
 import (
 	"context"
@@ -21,14 +21,14 @@ type Step struct {
 // RetentionStep deletes up to rows segments from one partition (log_retention_step_v1): those older
 // than all, and consumed ones older than completed. A nil cutoff disables its rule. If the
 // partition lock times out, nothing is deleted and Locked is true for the error.
-func (m *MaintenanceSession) RetentionStep(ctx context.Context, pid uuid.UUID, all, completed *time.Time, rows int) (Step, error) {
+func (m *Session) RetentionStep(ctx context.Context, pid uuid.UUID, all, completed *time.Time, rows int) (Step, error) {
 	return m.step(ctx, "retention step", `SELECT (r ->> 'deleted')::BIGINT, (r ->> 'messages')::BIGINT, (r ->> 'bytes')::BIGINT,
 		(r ->> 'new_log_start')::BIGINT, (r ->> 'done')::BOOLEAN
 		FROM queen.log_retention_step_v1($1, $2, $3, $4) AS r`, pid, all, completed, rows)
 }
 
 // TxnsStep deletes sidecar rows of one partition (log_txns_purge_step_v1).
-func (m *MaintenanceSession) TxnsStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (Step, error) {
+func (m *Session) TxnsStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (Step, error) {
 	return m.step(ctx, "sidecar purge step", `SELECT (r ->> 'deleted')::BIGINT, (r ->> 'messages')::BIGINT, (r ->> 'bytes')::BIGINT,
 		(r ->> 'new_txns_start')::BIGINT, (r ->> 'done')::BOOLEAN
 		FROM queen.log_txns_purge_step_v1($1, $2, $3) AS r`, pid, cutoff, rows)
@@ -36,13 +36,13 @@ func (m *MaintenanceSession) TxnsStep(ctx context.Context, pid uuid.UUID, cutoff
 
 // EvictStep deletes a partition's segments by age, even if they are unconsumed
 // (log_evict_max_wait_step_v1).
-func (m *MaintenanceSession) EvictStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (Step, error) {
+func (m *Session) EvictStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (Step, error) {
 	return m.step(ctx, "eviction step", `SELECT (r ->> 'deleted')::BIGINT, (r ->> 'messages')::BIGINT, (r ->> 'bytes')::BIGINT,
 		(r ->> 'new_log_start')::BIGINT, (r ->> 'done')::BOOLEAN
 		FROM queen.log_evict_max_wait_step_v1($1, $2, $3) AS r`, pid, cutoff, rows)
 }
 
-func (m *MaintenanceSession) step(ctx context.Context, name, call string, args ...any) (Step, error) {
+func (m *Session) step(ctx context.Context, name, call string, args ...any) (Step, error) {
 	var s Step
 	if err := m.write(ctx, name, call, args, &s.Deleted, &s.Messages, &s.Bytes, &s.NewStart, &s.Done); err != nil {
 		return Step{}, err
@@ -53,14 +53,14 @@ func (m *MaintenanceSession) step(ctx context.Context, name, call string, args .
 // Cleanup is the result of one step of deleting unused partitions.
 type Cleanup struct {
 	Deleted  int64
-	Examined int     // empty and idle partitions, including those that were kept
-	Last     LaneKey // the next step starts after this last write time and id
-	Done     bool    // the end was reached
+	Examined int          // empty and idle partitions, including those that were kept
+	Last     PartitionKey // the next step starts after this last write time and id
+	Done     bool         // the end was reached
 }
 
 // CleanupStep examines up to rows empty partitions after a key that have not been written since the
 // cutoff, and deletes the unused ones (log_partition_cleanup_step_v1).
-func (m *MaintenanceSession) CleanupStep(ctx context.Context, cutoff time.Time, after LaneKey, rows int) (Cleanup, error) {
+func (m *Session) CleanupStep(ctx context.Context, cutoff time.Time, after PartitionKey, rows int) (Cleanup, error) {
 	var c Cleanup
 	var at *time.Time
 	var id *uuid.UUID
@@ -71,13 +71,13 @@ func (m *MaintenanceSession) CleanupStep(ctx context.Context, cutoff time.Time, 
 	if err != nil {
 		return Cleanup{}, err
 	}
-	c.Last = partitionKey(at, id)
+	c.Last = keyOf(at, id)
 	return c, nil
 }
 
-// TimedOut reports whether the server cancelled a call at its statement timeout, in which case the
+// timedOut reports whether the server cancelled a call at its statement timeout, in which case the
 // call had no effect.
-func TimedOut(err error) bool {
+func timedOut(err error) bool {
 	var pg *pgconn.PgError
 	return errors.As(err, &pg) && pg.Code == "57014"
 }
@@ -95,7 +95,7 @@ type SharedStep struct {
 
 // SharedRetentionStep is RetentionStep for many shallow partitions of a queue
 // (log_retention_shared_step_v1). It deletes up to rows segments in total.
-func (m *MaintenanceSession) SharedRetentionStep(
+func (m *Session) SharedRetentionStep(
 	ctx context.Context, queue uuid.UUID, pids []uuid.UUID, all, completed *time.Time, rows int,
 ) (SharedStep, error) {
 	return m.sharedStep(ctx, "shared retention step", `queen.log_retention_shared_step_v1($1, $2, $3, $4, $5, NULL)`,
@@ -103,17 +103,17 @@ func (m *MaintenanceSession) SharedRetentionStep(
 }
 
 // SharedEvictStep is EvictStep for many shallow partitions of a queue (log_retention_shared_step_v1).
-func (m *MaintenanceSession) SharedEvictStep(ctx context.Context, queue uuid.UUID, pids []uuid.UUID, cutoff time.Time, rows int) (SharedStep, error) {
+func (m *Session) SharedEvictStep(ctx context.Context, queue uuid.UUID, pids []uuid.UUID, cutoff time.Time, rows int) (SharedStep, error) {
 	return m.sharedStep(ctx, "shared eviction step", `queen.log_retention_shared_step_v1($1, $2, $3, NULL, $4, 'max_wait_time_eviction')`,
 		queue, pids, cutoff, rows)
 }
 
 // SharedTxnsStep is TxnsStep for many shallow partitions (log_txns_shared_step_v1).
-func (m *MaintenanceSession) SharedTxnsStep(ctx context.Context, pids []uuid.UUID, cutoff time.Time, rows int) (SharedStep, error) {
+func (m *Session) SharedTxnsStep(ctx context.Context, pids []uuid.UUID, cutoff time.Time, rows int) (SharedStep, error) {
 	return m.sharedStep(ctx, "shared sidecar purge step", `queen.log_txns_shared_step_v1($1, $2, $3)`, pids, cutoff, rows)
 }
 
-func (m *MaintenanceSession) sharedStep(ctx context.Context, name, call string, args ...any) (SharedStep, error) {
+func (m *Session) sharedStep(ctx context.Context, name, call string, args ...any) (SharedStep, error) {
 	var s SharedStep
 	err := m.write(ctx, name, `SELECT r_deleted, r_messages, r_bytes, r_kept, r_later, r_alone FROM `+call, args,
 		&s.Deleted, &s.Messages, &s.Bytes, &s.Kept, &s.Later, &s.Alone)
@@ -121,4 +121,26 @@ func (m *MaintenanceSession) sharedStep(ctx context.Context, name, call string, 
 		return SharedStep{}, err
 	}
 	return s, nil
+}
+
+// PurgeMetrics deletes metrics recorded before cutoff, at most rows per table, and returns the
+// number deleted. It calls metrics_purge_v1 and system_metrics_purge_v1 in separate transactions,
+// and runs the second even if the first fails.
+func (m *Session) PurgeMetrics(ctx context.Context, cutoff time.Time, rows int) (deleted int64, err error) {
+	for _, purge := range []struct{ name, call string }{
+		{"purge metrics", `SELECT queen.metrics_purge_v1($1, $2)`},
+		{"purge system metrics", `SELECT queen.system_metrics_purge_v1($1, $2)`},
+	} {
+		var n int64
+		err = errors.Join(err, m.write(ctx, purge.name, purge.call, []any{cutoff, rows}, &n))
+		deleted += n
+	}
+	return deleted, err
+}
+
+// ErasureStep does the next step for any tenant that is being erased, and returns the rows that it worked on
+// (tenants_erase_next_v1).
+func (m *Session) ErasureStep(ctx context.Context, rows int) (worked int64, err error) {
+	err = m.write(ctx, "erasure step", `SELECT queen.tenants_erase_next_v1($1)`, []any{rows}, &worked)
+	return worked, err
 }

@@ -1,4 +1,4 @@
-package store_test
+package retention_test
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
+	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
 // The all cutoff deletes by age alone, and the completed cutoff stops at the slowest group. The
@@ -49,20 +51,20 @@ func TestRetentionStepRules(t *testing.T) { //nolint:tparallel // the cases shar
 		"no rows asked for":                            {ages: []time.Duration{old, old}, all: ago(10 * time.Minute), rows: -1, left: []int64{10}, event: "retention 10"},
 		"a recent segment stops the scan":              {ages: []time.Duration{old, fresh, old}, all: ago(10 * time.Minute), left: []int64{10, 20}, done: true, event: "retention 10"},
 	}
-	shared := setupRetention(t)
+	shared := setupLeader(t)
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			b := shared.reset(t)
-			pid := b.fill("q", "p", 10, tc.ages...)
+			pid := b.Fill("q", "p", 10, tc.ages...)
 			for group, at := range tc.cursors {
-				b.cursor(pid, group, at)
+				b.Cursor(pid, group, at)
 			}
 			if tc.rows == 0 {
 				tc.rows = 1000
 			}
-			b.mark(pid)
+			b.RecomputeWatermarks(pid)
 			s := b.step(pid, tc.all, tc.completed, tc.rows)
-			require.Equal(t, tc.left, b.bases(pid))
+			require.Equal(t, tc.left, b.Bases(pid))
 			require.Equal(t, tc.done, s.Done)
 			gone := int64(len(tc.ages) - len(tc.left))
 			require.Equal(t, gone, s.Deleted)
@@ -75,7 +77,7 @@ func TestRetentionStepRules(t *testing.T) { //nolint:tparallel // the cases shar
 			}
 			require.Equal(t, want, b.events(pid))
 			if name != "a recent segment stops the scan" { // that case has timestamps out of order
-				require.Zero(t, b.wrong())
+				require.Zero(t, b.WrongWatermarks())
 			}
 		})
 	}
@@ -83,8 +85,8 @@ func TestRetentionStepRules(t *testing.T) { //nolint:tparallel // the cases shar
 
 func TestAStepOnADeletedPartitionIsDone(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	gone := store.Step{Done: true}
+	b := setupLeader(t)
+	gone := retention.Step{Done: true}
 	s := b.step(uuid.New(), ago(0), ago(0), 10)
 	require.Equal(t, gone, s)
 	s, err := b.m.EvictStep(t.Context(), uuid.New(), time.Now(), 10)
@@ -116,19 +118,19 @@ func TestSidecarPurgeStep(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupRetention(t)
-			pid := b.fill("q", "p", 10, tc.ages...)
-			b.cursor(pid, "slow", -1)
+			b := setupLeader(t)
+			pid := b.Fill("q", "p", 10, tc.ages...)
+			b.Cursor(pid, "slow", -1)
 			s, err := b.m.TxnsStep(t.Context(), pid, *ago(10 * time.Minute), tc.rows)
 			require.NoError(t, err)
-			require.Equal(t, store.Step{
+			require.Equal(t, retention.Step{
 				Deleted: tc.start / 10, Messages: tc.start, Bytes: 16 * tc.start, NewStart: &tc.start, Done: tc.done,
 			}, s)
 			require.Equal(t, tc.start, b.partition(pid).Txns)
 			require.Zero(t, b.partition(pid).Start)
-			require.Equal(t, int64(len(tc.ages)), b.count(`SELECT count(*) FROM queen.log_segments`))
+			require.Equal(t, int64(len(tc.ages)), b.Count(`SELECT count(*) FROM queen.log_segments`))
 			require.Empty(t, b.events(pid))
-			require.Zero(t, b.wrong())
+			require.Zero(t, b.WrongWatermarks())
 		})
 	}
 }
@@ -137,16 +139,16 @@ func TestSidecarPurgeStep(t *testing.T) {
 func TestAStepIsBoundedByBytes(t *testing.T) {
 	t.Parallel()
 	longtest.Skip(t)
-	b := setupRetention(t)
+	b := setupLeader(t)
 	const mib = 1 << 20
 	large := func(partition string, sizes ...int) uuid.UUID {
 		ages := make([]time.Duration, len(sizes))
 		for i := range ages {
 			ages[i] = time.Hour
 		}
-		pid := b.fill("q", partition, 1, ages...)
+		pid := b.Fill("q", partition, 1, ages...)
 		for i, size := range sizes {
-			b.exec(`UPDATE queen.log_segments SET blob = convert_to(repeat('x', $3), 'UTF8') WHERE partition_id = $1 AND base_offset = $2`, pid, i, size)
+			b.Exec(`UPDATE queen.log_segments SET blob = convert_to(repeat('x', $3), 'UTF8') WHERE partition_id = $1 AND base_offset = $2`, pid, i, size)
 		}
 		return pid
 	}
@@ -167,40 +169,40 @@ func TestAStepIsBoundedByBytes(t *testing.T) {
 		require.Equal(t, tc.bytes, s.Bytes, tc.name)
 		require.False(t, s.Done, tc.name)
 		require.True(t, b.step(pid, ago(time.Minute), nil, 1000).Done, tc.name)
-		require.Empty(t, b.bases(pid), tc.name)
+		require.Empty(t, b.Bases(pid), tc.name)
 	}
-	require.Zero(t, b.wrong())
+	require.Zero(t, b.WrongWatermarks())
 }
 
 // Eviction ignores groups and leases, and dead-letters nothing.
 func TestEvictionIgnoresConsumers(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	pid := b.fill("q", "p", 10, time.Hour, time.Hour, time.Hour, time.Minute)
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, batch_end, worker_id, lease_expires_at)
+	b := setupLeader(t)
+	pid := b.Fill("q", "p", 10, time.Hour, time.Hour, time.Hour, time.Minute)
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, batch_end, worker_id, lease_expires_at)
 		VALUES ($1, 'g', 9, 'w', now() + interval '1 hour')`, pid)
-	for i, want := range []store.Step{
-		{Deleted: 2, Messages: 20, Bytes: 2, NewStart: ptr(int64(20))},
-		{Deleted: 1, Messages: 10, Bytes: 1, NewStart: ptr(int64(30)), Done: true},
-		{NewStart: ptr(int64(30)), Done: true},
+	for i, want := range []retention.Step{
+		{Deleted: 2, Messages: 20, Bytes: 2, NewStart: new(int64(20))},
+		{Deleted: 1, Messages: 10, Bytes: 1, NewStart: new(int64(30)), Done: true},
+		{NewStart: new(int64(30)), Done: true},
 	} {
 		s, err := b.m.EvictStep(t.Context(), pid, *ago(10 * time.Minute), 2)
 		require.NoError(t, err)
 		require.Equal(t, want, s, "step %d", i)
 	}
-	require.Equal(t, []int64{30}, b.bases(pid))
+	require.Equal(t, []int64{30}, b.Bases(pid))
 	require.Equal(t, []string{"max_wait_time_eviction 20", "max_wait_time_eviction 10"}, b.events(pid))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_dlq`))
-	require.Zero(t, b.wrong())
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_dlq`))
+	require.Zero(t, b.WrongWatermarks())
 }
 
 // The delete, the partition update and the history row are one transaction.
 func TestRetentionStepIsAtomic(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	pid := b.fill("q", "p", 10, time.Hour, time.Hour)
+	b := setupLeader(t)
+	pid := b.Fill("q", "p", 10, time.Hour, time.Hour)
 	before := b.partition(pid)
-	b.undone(func(ctx context.Context, tx pgx.Tx) {
+	b.Undone(func(ctx context.Context, tx pgx.Tx) {
 		var deleted int
 		const call = `SELECT (queen.log_retention_step_v1($1, now(), NULL, 10) ->> 'deleted')::int + (queen.log_txns_purge_step_v1($1, now(), 10) ->> 'deleted')::int`
 		require.NoError(t, tx.QueryRow(ctx, call, pid).Scan(&deleted))
@@ -208,30 +210,50 @@ func TestRetentionStepIsAtomic(t *testing.T) {
 	})
 	require.Equal(t, before, b.partition(pid))
 	require.Empty(t, b.events(pid))
-	require.Equal(t, []int64{0, 10}, b.bases(pid))
+	require.Equal(t, []int64{0, 10}, b.Bases(pid))
 }
 
 // A call with an older cutoff, such as from a slower caller, never moves a start offset back.
 func TestStartOffsetsOnlyMoveForward(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	pid := b.fill("q", "p", 10, 3*time.Hour, time.Hour, time.Hour)
+	b := setupLeader(t)
+	pid := b.Fill("q", "p", 10, 3*time.Hour, time.Hour, time.Hour)
 	b.step(pid, ago(time.Minute), nil, 1000)
 	s := b.step(pid, ago(2*time.Hour), nil, 1000)
-	require.Equal(t, store.Step{NewStart: ptr(int64(30)), Done: true}, s)
+	require.Equal(t, retention.Step{NewStart: new(int64(30)), Done: true}, s)
 	require.Equal(t, int64(30), b.partition(pid).Start)
-	require.Equal(t, int64(30), b.queued(fresh("q", "p", 1)).BaseOffset, "offsets are not used again")
+	require.Equal(t, int64(30), b.Queued(sqltest.Fresh("q", "p", 1)).BaseOffset, "offsets are not used again")
 }
 
 // A wrong watermark causes one useless step, which corrects it.
 func TestRetentionStepCorrectsWrongWatermark(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	pid := b.fill("q", "p", 10, time.Minute)
-	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = 'epoch', oldest_txn_at = 'epoch'`)
+	b := setupLeader(t)
+	pid := b.Fill("q", "p", 10, time.Minute)
+	b.Exec(`UPDATE queen.log_partitions SET oldest_live_at = 'epoch', oldest_txn_at = 'epoch'`)
 	require.Zero(t, b.step(pid, ago(time.Hour), nil, 10).Deleted)
 	s, err := b.m.TxnsStep(t.Context(), pid, *ago(time.Hour), 10)
 	require.NoError(t, err)
 	require.Zero(t, s.Deleted)
-	require.Zero(t, b.wrong())
+	require.Zero(t, b.WrongWatermarks())
+}
+
+// The two purge statements commit independently, whichever of them fails.
+func TestPurgeStatementsFailIndependently(t *testing.T) {
+	t.Parallel()
+	for broken, kept := range map[string]string{"retention_history": "system_metrics", "system_metrics": "retention_history"} {
+		t.Run(broken, func(t *testing.T) {
+			t.Parallel()
+			b := setupLeader(t)
+			b.Exec(`INSERT INTO queen.retention_history (retention_type, executed_at) VALUES ('retention', now() - interval '100 days')`)
+			b.Exec(`INSERT INTO queen.system_metrics (service, hostname, captured_at, metrics) VALUES ('s', 'h', now() - interval '100 days', '{}')`)
+			b.Exec(`CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'refused'; END $$`)
+			b.Exec(`CREATE TRIGGER refuse BEFORE DELETE ON queen.` + broken + ` FOR EACH ROW EXECUTE FUNCTION public.refuse()`)
+			n, err := b.m.PurgeMetrics(t.Context(), *ago(90 * day), 10)
+			require.ErrorContains(t, err, "refused")
+			require.EqualValues(t, 1, n)
+			require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.`+broken))
+			require.Zero(t, b.Count(`SELECT count(*) FROM queen.`+kept))
+		})
+	}
 }

@@ -1,11 +1,10 @@
-package store_test
+package retention_test
 
 import (
 	"context"
 	"testing"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
@@ -14,10 +13,10 @@ import (
 
 func TestMaintenanceLeavesASuspendedTenantAlone(t *testing.T) {
 	t.Parallel()
-	b, tenant := setupRetention(t), store.DefaultTenant()
-	b.configure("q", `{"retentionEnabled":true,"retentionSeconds":60,"maxWaitTimeSeconds":60}`, false)
-	b.fill("q", "p", 1, 72*time.Hour)
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, created_at, last_write_at, last_offset) SELECT id, 'idle', '2000-01-01', '2000-01-01', 5 FROM queen.queues`)
+	b, tenant := setupLeader(t), store.DefaultTenant()
+	b.Configure("q", `{"retentionEnabled":true,"retentionSeconds":60,"maxWaitTimeSeconds":60}`)
+	b.Fill("q", "p", 1, 72*time.Hour)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name, created_at, last_write_at, last_offset) SELECT id, 'idle', '2000-01-01', '2000-01-01', 5 FROM queen.queues`)
 	const due = `SELECT (SELECT count(*) FROM queen.log_retention_plan_v2()) + num_nonnulls(queen.log_next_eviction_v1())`
 
 	for _, step := range []string{
@@ -30,17 +29,16 @@ func TestMaintenanceLeavesASuspendedTenantAlone(t *testing.T) {
 		`queen.log_watermark_walk_step_v1('00000000-0000-0000-0000-000000000000', 10) ->> 'repaired'`,
 	} {
 		call := `SELECT (` + step + `)::INT FROM queen.log_partitions WHERE name = 'p'`
-		b.undone(func(ctx context.Context, tx pgx.Tx) {
+		b.Undone(func(ctx context.Context, tx pgx.Tx) {
 			var changed int
 			require.NoError(t, tx.QueryRow(ctx, call).Scan(&changed))
 			require.Equal(t, 1, changed, step)
-			require.NoError(t, b.store.SuspendTenant(ctx, tenant))
-			require.ErrorAs(t, b.store.AwaitWriters(ctx, []uuid.UUID{tenant}, 0), new(*store.OpenWritersError), step)
+			b.Suspend(tenant)
+			require.False(t, b.AwaitWriters(tenant, 0), step)
 		})
-		require.Zero(t, b.count(call), step)
-		require.Zero(t, b.count(due))
-		_, err := b.store.ResumeTenant(t.Context(), tenant, false)
-		require.NoError(t, err)
-		require.EqualValues(t, 2, b.count(due))
+		require.Zero(t, b.Count(call), step)
+		require.Zero(t, b.Count(due))
+		b.Exec(`SELECT queen.tenant_resume_v1($1, FALSE)`, tenant)
+		require.EqualValues(t, 2, b.Count(due))
 	}
 }

@@ -1,4 +1,4 @@
-package store_test
+package retention_test
 
 import (
 	"sync/atomic"
@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
 func TestOneSessionLeads(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	other := b.session()
 	got, err := other.TryLock(t.Context())
 	require.NoError(t, err)
@@ -30,7 +30,7 @@ func TestOneSessionLeads(t *testing.T) {
 
 func TestTheLockDiesWithItsSession(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	b.m.Close(t.Context())
 	other := b.session()
 	require.Eventually(t, func() bool {
@@ -46,24 +46,20 @@ func TestTheLockDiesWithItsSession(t *testing.T) {
 // A hung leader must lose its lock, and a step must not wait long for a partition.
 func TestALeadersSessionHasLimits(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	for name, want := range map[string]string{
 		"idle_session_timeout": "10s", "lock_timeout": "1s", "statement_timeout": "5s", "synchronous_commit": "on",
 	} {
-		got, err := b.m.Setting(t.Context(), name)
-		require.NoError(t, err)
-		require.Equal(t, want, got, name)
+		require.Equal(t, want, b.setting(name), name)
 	}
 	require.NoError(t, b.m.Unlock(t.Context()))
-	got, err := b.m.Setting(t.Context(), "idle_session_timeout")
-	require.NoError(t, err)
-	require.Equal(t, "0", got, "it may wait for its next turn")
+	require.Equal(t, "0", b.setting("idle_session_timeout"), "it may wait for its next turn")
 }
 
 func TestALeaderCommitsAsynchronouslyWithinItsTransactionsOnly(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	require.NoError(t, b.m.Run(t.Context(), `
+	b := setupLeader(t)
+	require.NoError(t, b.onLeader(`
 		CREATE FUNCTION public.note() RETURNS trigger LANGUAGE plpgsql AS
 			$$ BEGIN PERFORM set_config('test.commit', current_setting('synchronous_commit'), FALSE); RETURN NULL; END $$;
 		CREATE CONSTRAINT TRIGGER note AFTER INSERT ON queen.system_state INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.note()`))
@@ -71,22 +67,20 @@ func TestALeaderCommitsAsynchronouslyWithinItsTransactionsOnly(t *testing.T) {
 		"a step":       func() error { _, err := b.m.ClockDue(t.Context(), "test", time.Hour); return err },
 		"the position": func() error { return b.m.SetPosition(t.Context(), "test", uuid.New()) },
 	} {
-		require.NoError(t, b.m.Run(t.Context(), `SET test.commit = ''`))
+		require.NoError(t, b.onLeader(`SET test.commit = ''`))
 		require.NoError(t, write())
 		for setting, want := range map[string]string{"test.commit": "off", "synchronous_commit": "on"} {
-			got, err := b.m.Setting(t.Context(), setting)
-			require.NoError(t, err)
-			require.Equal(t, want, got, "%s after %s", setting, name)
+			require.Equal(t, want, b.setting(setting), "%s after %s", setting, name)
 		}
 	}
 }
 
 func TestStatementTimeoutKeepsLeadership(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	// SET LOCAL is used because a statement that reset the timeout could itself time out.
-	err := b.m.Run(t.Context(), `SET LOCAL statement_timeout = '20ms'; SELECT pg_sleep(60)`)
-	require.True(t, store.TimedOut(err), "%v", err)
+	err := b.onLeader(`SET LOCAL statement_timeout = '20ms'; SELECT pg_sleep(60)`)
+	require.True(t, retention.TimedOut(err), "%v", err)
 	require.False(t, sqlcall.Locked(err))
 	_, err = b.m.Plan(t.Context())
 	require.NoError(t, err)
@@ -98,8 +92,8 @@ func TestStatementTimeoutKeepsLeadership(t *testing.T) {
 // The timer is shared, so exactly one of several callers finds it due.
 func TestSharedClockIsDueForOneCaller(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
-	sessions := []*store.MaintenanceSession{b.m, b.session(), b.session(), b.session()}
+	b := setupLeader(t)
+	sessions := []*retention.Session{b.m, b.session(), b.session(), b.session()}
 	ask := func(every time.Duration) int {
 		var group errgroup.Group
 		var due atomic.Int64
@@ -117,11 +111,11 @@ func TestSharedClockIsDueForOneCaller(t *testing.T) {
 	}
 	require.Equal(t, 1, ask(time.Hour), "never asked before")
 	require.Zero(t, ask(time.Hour))
-	b.exec(`UPDATE queen.system_state SET updated_at = now() - interval '59 minutes' WHERE key = 'maintenance_clock:cleanup'`)
+	b.Exec(`UPDATE queen.system_state SET updated_at = now() - interval '59 minutes' WHERE key = 'maintenance_clock:cleanup'`)
 	require.Zero(t, ask(time.Hour))
-	b.exec(`UPDATE queen.system_state SET updated_at = now() - interval '60 minutes' WHERE key = 'maintenance_clock:cleanup'`)
+	b.Exec(`UPDATE queen.system_state SET updated_at = now() - interval '60 minutes' WHERE key = 'maintenance_clock:cleanup'`)
 	require.Equal(t, 1, ask(time.Hour))
-	b.exec(`UPDATE queen.system_state SET updated_at = now() + interval '1 day' WHERE key = 'maintenance_clock:cleanup'`)
+	b.Exec(`UPDATE queen.system_state SET updated_at = now() + interval '1 day' WHERE key = 'maintenance_clock:cleanup'`)
 	require.Equal(t, 1, ask(time.Hour), "the server's clock stepped back")
 	due, err := b.m.ClockDue(t.Context(), "walk", time.Hour)
 	require.NoError(t, err)
@@ -130,7 +124,7 @@ func TestSharedClockIsDueForOneCaller(t *testing.T) {
 
 func TestPositionsOutliveTheirSession(t *testing.T) {
 	t.Parallel()
-	b := setupRetention(t)
+	b := setupLeader(t)
 	at, err := b.m.Position(t.Context(), "walk")
 	require.NoError(t, err)
 	require.Equal(t, uuid.Nil, at, "never kept")

@@ -10,21 +10,20 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // partitionPhase describes a phase that iterates over the partitions of queues.
 type partitionPhase struct {
 	name   string
 	leader *leader
-	due    func(q store.QueuePlan) bool
-	scan   func(q store.QueuePlan) scan
-	page   func(ctx context.Context, q store.QueuePlan, s keyRange) (store.Page, error)
-	step   func(ctx context.Context, q store.QueuePlan, partition uuid.UUID, rows int) (store.Step, error)
+	due    func(q QueuePlan) bool
+	scan   func(q QueuePlan) scan
+	page   func(ctx context.Context, q QueuePlan, s keyRange) (Page, error)
+	step   func(ctx context.Context, q QueuePlan, partition uuid.UUID, rows int) (Step, error)
 	// shared runs one step on many partitions.
-	shared func(ctx context.Context, q store.QueuePlan, partitions []uuid.UUID, rows int) (store.SharedStep, error)
+	shared func(ctx context.Context, q QueuePlan, partitions []uuid.UUID, rows int) (SharedStep, error)
 	// record adds the result of a step to the totals of the phase and the queue.
-	record func(p *Phase, q *Queue, s store.Step)
+	record func(p *Phase, q *Queue, s Step)
 
 	// byWindow lets queues with the same sidecar window share steps.
 	byWindow bool
@@ -58,7 +57,7 @@ type sweep struct {
 
 // queueState is the progress of one queue in a sweep.
 type queueState struct {
-	plan    store.QueuePlan
+	plan    QueuePlan
 	scan    scan
 	skip    map[uuid.UUID]struct{} // partitions of the current page from which nothing could be deleted
 	retries []uuid.UUID            // partitions of the retry list that are due
@@ -69,7 +68,7 @@ type queueState struct {
 
 // run processes the queues until all are done or the time is up. The first error that affects only
 // one partition or queue is kept in failed; any other error ends the run.
-func (s *sweep) run(ctx context.Context, queues []store.QueuePlan) error {
+func (s *sweep) run(ctx context.Context, queues []QueuePlan) error {
 	defer s.restoreLockWait(ctx)
 	waiting := s.orderQueues(queues)
 	s.out.Queues = int64(len(waiting))
@@ -123,7 +122,7 @@ func (s *sweep) fellBehind() bool {
 }
 
 // orderQueues returns the due queues in id order, starting after s.last and wrapping around.
-func (s *sweep) orderQueues(queues []store.QueuePlan) []*queueState {
+func (s *sweep) orderQueues(queues []QueuePlan) []*queueState {
 	var out []*queueState
 	due := map[uuid.UUID]struct{}{}
 	for _, q := range queues {
@@ -174,16 +173,16 @@ func (s *sweep) sweepQueue(ctx context.Context, v *queueState, others bool) (mor
 
 // readPage reads a page of a queue. If that fails, it counts the error and returns an empty page and false,
 // and the queue waits for the next pass. It returns the error only if the run must end.
-func (s *sweep) readPage(ctx context.Context, v *queueState, part keyRange) (_ store.Page, ok bool, _ error) {
+func (s *sweep) readPage(ctx context.Context, v *queueState, part keyRange) (_ Page, ok bool, _ error) {
 	s.byQueue.of(v.plan)
 	began := time.Now()
 	page, err := s.page(ctx, v.plan, part)
 	if isTimeout(err) && ctx.Err() == nil {
 		s.out.TimedOut++
-		return store.Page{}, false, nil
+		return Page{}, false, nil
 	}
 	if err != nil {
-		return store.Page{}, false, s.countError(ctx, fmt.Errorf("read partitions of queue %q: %w", v.plan.Name, err))
+		return Page{}, false, s.countError(ctx, fmt.Errorf("read partitions of queue %q: %w", v.plan.Name, err))
 	}
 	s.unconsumedTime += share(time.Since(began), page.Examined-len(page.Due), page.Examined)
 	return page, true, nil
@@ -279,7 +278,7 @@ func (s *sweep) partition(ctx context.Context, v *queueState, partition uuid.UUI
 }
 
 // stepped records a step of one queue that succeeded.
-func (s *sweep) stepped(ctx context.Context, v *queueState, step store.Step, took time.Duration) {
+func (s *sweep) stepped(ctx context.Context, v *queueState, step Step, took time.Duration) {
 	s.record(s.out, s.byQueue.of(v.plan), step)
 	if step.Deleted > 0 {
 		v.scan.touched()
@@ -317,7 +316,7 @@ func (s *sweep) rejected(ctx context.Context, v *queueState, partition uuid.UUID
 // timedOut counts a step's timeout, and makes the following steps smaller or their lock waits shorter.
 func (s *sweep) timedOut(ctx context.Context, err error) {
 	s.out.TimedOut++
-	if store.TimedOut(err) {
+	if timedOut(err) {
 		s.stepSize.timedOut()
 	} else {
 		s.shortenLockWait(ctx)
@@ -355,7 +354,7 @@ func (s *sweep) shortenLockWait(ctx context.Context) {
 // timeout.
 func (s *sweep) restoreLockWait(ctx context.Context) {
 	if s.shortWait && ctx.Err() == nil && !s.leader.lost() {
-		s.shortWait = s.leader.session.SetLockWait(ctx, store.StepLockWait) != nil
+		s.shortWait = s.leader.session.SetLockWait(ctx, StepLockWait) != nil
 	}
 }
 

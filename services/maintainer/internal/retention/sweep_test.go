@@ -7,8 +7,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 func TestStepsGoOnUntilThePartitionIsDone(t *testing.T) {
@@ -292,7 +290,7 @@ func TestLockTimeoutShortensLaterLockWaits(t *testing.T) {
 		report, err := b.Once(t.Context())
 		require.NoError(t, err)
 		for _, name := range []string{PhaseRetention, PhaseTxns} {
-			require.Equal(t, store.StepLockWait+2*ShortLockWait, report.Phase(name).Elapsed, name)
+			require.Equal(t, StepLockWait+2*ShortLockWait, report.Phase(name).Elapsed, name)
 		}
 		require.Len(t, b.db.named("SetLockWait"), 4, "each phase waits for its first one again")
 	})

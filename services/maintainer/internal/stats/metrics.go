@@ -8,7 +8,6 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/services/internal/meters"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // These are the job names in metrics and logs.
@@ -17,7 +16,7 @@ const (
 	retainedJob = "retained_bytes"
 )
 
-// outcomeFailed is the only outcome that is not a state of store.StatsTurn.
+// outcomeFailed is the only outcome that is not a state of Turn.
 const outcomeFailed = "failed"
 
 type metrics struct {
@@ -36,7 +35,7 @@ func newMetrics(meter metric.Meter) *metrics {
 	}
 	for _, job := range []string{refreshJob, retainedJob} {
 		m.done(job, time.Now()) // count the age from startup, so that a job that never succeeds is visible
-		for _, outcome := range []string{string(store.StatsDone), string(store.StatsBusy), string(store.StatsEarly), outcomeFailed} {
+		for _, outcome := range []string{string(Done), string(Busy), string(Early), outcomeFailed} {
 			m.turns.With("lane", job, "outcome", outcome).FromZero()
 		}
 	}
@@ -51,17 +50,17 @@ func newMetrics(meter metric.Meter) *metrics {
 func age(done *atomic.Int64) float64 { return time.Since(time.Unix(0, done.Load())).Seconds() }
 
 // took records one attempt to run a job.
-func (m *metrics) took(ctx context.Context, job string, turn store.StatsTurn, elapsed time.Duration, err error) {
+func (m *metrics) took(ctx context.Context, job string, turn Turn, elapsed time.Duration, err error) {
 	outcome := string(turn.State)
 	if err != nil {
 		outcome = outcomeFailed
 	}
 	m.turns.With("lane", job, "outcome", outcome).Add(ctx, 1)
 	switch outcome {
-	case string(store.StatsDone):
+	case string(Done):
 		m.duration.With("lane", job).Record(ctx, elapsed.Seconds())
 		m.done(job, time.Now())
-	case string(store.StatsEarly):
+	case string(Early):
 		m.done(job, time.Now().Add(-turn.Since))
 	}
 }

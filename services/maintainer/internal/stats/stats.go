@@ -17,7 +17,6 @@ import (
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (
@@ -46,14 +45,14 @@ type Config struct {
 
 // Deps are the dependencies of a Reconciler.
 type Deps struct {
-	Store *store.Store
+	DB    *pgdb.DB
 	Log   *slog.Logger
 	Meter metric.Meter
 }
 
 // measurement is one pass over the retained bytes, made in steps.
 type measurement interface {
-	Step(ctx context.Context) (store.StatsTurn, error)
+	Step(ctx context.Context) (Turn, error)
 	Finished() bool
 }
 
@@ -64,8 +63,8 @@ type Reconciler struct {
 	log     *slog.Logger
 	metrics *metrics
 
-	refresh func(ctx context.Context, every time.Duration) (store.StatsTurn, store.StatsSummary, error)
-	begin   func(ctx context.Context, every time.Duration) (measurement, store.StatsTurn, error)
+	refresh func(ctx context.Context, every time.Duration) (Turn, Summary, error)
+	begin   func(ctx context.Context, every time.Duration) (measurement, Turn, error)
 
 	refreshing, measuring job
 	measurement           measurement // the measurement in progress, or nil
@@ -82,11 +81,12 @@ type job struct {
 
 // New returns a Reconciler whose jobs are both due.
 func New(cfg Config, deps Deps) *Reconciler {
+	db := Database{deps.DB}
 	return &Reconciler{
 		cfg: cfg, metrics: newMetrics(deps.Meter), log: deps.Log.With(slog.String(logging.KeyComponent, "stats")),
-		refresh: deps.Store.RefreshStats,
-		begin: func(ctx context.Context, every time.Duration) (measurement, store.StatsTurn, error) {
-			w, turn, err := deps.Store.BeginRetainedBytes(ctx, every)
+		refresh: db.RefreshStats,
+		begin: func(ctx context.Context, every time.Duration) (measurement, Turn, error) {
+			w, turn, err := db.BeginRetainedBytes(ctx, every)
 			if w == nil {
 				return nil, turn, err
 			}
@@ -128,7 +128,7 @@ func (r *Reconciler) tryRefresh(ctx context.Context) time.Duration {
 		return r.failed(ctx, &r.refreshing, elapsed, err)
 	}
 	r.refreshing.failures = 0
-	if turn.State != store.StatsDone {
+	if turn.State != Done {
 		return r.skipped(turn, r.cfg.Interval)
 	}
 	r.log.DebugContext(ctx, "statistics refreshed", slog.Int64(logging.KeyQueues, sum.Queues), slog.Int64(logging.KeyPartitions, sum.Partitions),
@@ -142,7 +142,7 @@ func (r *Reconciler) tryMeasure(ctx context.Context) time.Duration {
 	began := time.Now()
 	if r.measurement == nil {
 		w, turn, err := r.begin(ctx, r.cfg.RetainedBytesInterval)
-		if err != nil || turn.State != store.StatsDone {
+		if err != nil || turn.State != Done {
 			r.metrics.took(ctx, retainedJob, turn, time.Since(began), err)
 			if err != nil {
 				return r.failed(ctx, &r.measuring, time.Since(began), err)
@@ -159,7 +159,7 @@ func (r *Reconciler) tryMeasure(ctx context.Context) time.Duration {
 	}
 	r.measuring.failures = 0
 	switch {
-	case turn.State == store.StatsBusy:
+	case turn.State == Busy:
 		return busyPause
 	case r.measurement.Finished():
 		return r.measured(ctx, turn)
@@ -168,7 +168,7 @@ func (r *Reconciler) tryMeasure(ctx context.Context) time.Duration {
 }
 
 // measured ends a measurement.
-func (r *Reconciler) measured(ctx context.Context, turn store.StatsTurn) time.Duration {
+func (r *Reconciler) measured(ctx context.Context, turn Turn) time.Duration {
 	elapsed := time.Since(r.measureBegan)
 	r.measurement = nil
 	r.metrics.took(ctx, retainedJob, turn, elapsed, nil)
@@ -177,8 +177,8 @@ func (r *Reconciler) measured(ctx context.Context, turn store.StatsTurn) time.Du
 }
 
 // skipped returns the delay after an attempt that was too early or found the lock held.
-func (r *Reconciler) skipped(turn store.StatsTurn, interval time.Duration) time.Duration {
-	if turn.State == store.StatsEarly {
+func (r *Reconciler) skipped(turn Turn, interval time.Duration) time.Duration {
+	if turn.State == Early {
 		return turn.Wait
 	}
 	return min(interval, busyPause)

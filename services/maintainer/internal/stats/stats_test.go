@@ -2,7 +2,6 @@ package stats_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -17,12 +16,13 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/queenmq/queen/services/internal/config"
 	"github.com/queenmq/queen/services/internal/pgdb"
-	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 	"github.com/queenmq/queen/services/maintainer/internal/stats"
 )
 
@@ -32,15 +32,15 @@ var errBroken = errors.New("broken")
 
 // turn is one scripted response of the database.
 type turn struct {
-	state store.StatsState
+	state stats.State
 	wait  time.Duration
 	since time.Duration
 	takes time.Duration
 	err   error
 }
 
-func (a turn) answer() store.StatsTurn {
-	return store.StatsTurn{State: a.state, Since: a.since, Wait: a.wait}
+func (a turn) answer() stats.Turn {
+	return stats.Turn{State: a.state, Since: a.since, Wait: a.wait}
 }
 
 // script returns its responses in order, repeating the last one, and records the time of each call.
@@ -68,16 +68,16 @@ type steps struct {
 
 func (s *steps) Finished() bool { return s.left == 0 }
 
-func (s *steps) Step(context.Context) (store.StatsTurn, error) {
+func (s *steps) Step(context.Context) (stats.Turn, error) {
 	a := s.next()
-	if a.err == nil && a.state == store.StatsDone {
+	if a.err == nil && a.state == stats.Done {
 		s.left--
 	}
 	return a.answer(), a.err
 }
 
-func never(context.Context, time.Duration) (stats.Measurement, store.StatsTurn, error) {
-	return nil, store.StatsTurn{State: store.StatsEarly, Since: 1000 * time.Hour, Wait: 1000 * time.Hour}, nil
+func never(context.Context, time.Duration) (stats.Measurement, stats.Turn, error) {
+	return nil, stats.Turn{State: stats.Early, Since: 1000 * time.Hour, Wait: 1000 * time.Hour}, nil
 }
 
 func defaults(t *testing.T) (cfg stats.Config) {
@@ -98,8 +98,8 @@ func run(t *testing.T, cfg stats.Config, meter metric.Meter, work stats.Work, le
 func TestRefreshesKeepTheirCadence(t *testing.T) {
 	t.Parallel()
 	const s, ms = time.Second, time.Millisecond
-	busy, early := store.StatsBusy, store.StatsEarly
-	done := func(takes time.Duration) turn { return turn{state: store.StatsDone, takes: takes} }
+	busy, early := stats.Busy, stats.Early
+	done := func(takes time.Duration) turn { return turn{state: stats.Done, takes: takes} }
 	for name, c := range map[string]struct {
 		turns []turn
 		want  []time.Duration
@@ -113,10 +113,10 @@ func TestRefreshesKeepTheirCadence(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				db := &script{turns: c.turns}
-				run(t, defaults(t), noop.Meter{}, stats.Work{Begin: never, Refresh: func(_ context.Context, every time.Duration) (store.StatsTurn, store.StatsSummary, error) {
+				run(t, defaults(t), noop.Meter{}, stats.Work{Begin: never, Refresh: func(_ context.Context, every time.Duration) (stats.Turn, stats.Summary, error) {
 					require.Equal(t, 10*s, every)
 					a := db.next()
-					return a.answer(), store.StatsSummary{}, a.err
+					return a.answer(), stats.Summary{}, a.err
 				}}, 35*s)
 				require.Equal(t, c.want, db.asked)
 			})
@@ -130,11 +130,11 @@ func TestFailuresAreTriedAgainAtGrowingPauses(t *testing.T) {
 		unreachable := fmt.Errorf("refresh: %w", pgdb.ErrPool)
 		db := &script{turns: []turn{
 			{err: unreachable, takes: 10 * time.Second}, {err: unreachable}, {err: unreachable},
-			{err: errBroken, takes: time.Second}, {state: store.StatsDone},
+			{err: errBroken, takes: time.Second}, {state: stats.Done},
 		}}
-		run(t, defaults(t), noop.Meter{}, stats.Work{Begin: never, Refresh: func(context.Context, time.Duration) (store.StatsTurn, store.StatsSummary, error) {
+		run(t, defaults(t), noop.Meter{}, stats.Work{Begin: never, Refresh: func(context.Context, time.Duration) (stats.Turn, stats.Summary, error) {
 			a := db.next()
-			return a.answer(), store.StatsSummary{}, a.err
+			return a.answer(), stats.Summary{}, a.err
 		}}, 40*time.Second)
 		pauses := []time.Duration{db.asked[1] - 10*time.Second, db.asked[2] - db.asked[1], db.asked[3] - db.asked[2], db.asked[4] - db.asked[3] - time.Second}
 		for i, want := range []time.Duration{100 * time.Millisecond, 200 * time.Millisecond, 400 * time.Millisecond, 20 * time.Second} {
@@ -148,11 +148,11 @@ func TestFailuresAreLoggedOnceInThirtySeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, lines := logtest.NewRecorder()
 		r := stats.NewWith(defaults(t), log, noop.Meter{}, stats.Work{
-			Refresh: func(context.Context, time.Duration) (store.StatsTurn, store.StatsSummary, error) {
-				return store.StatsTurn{}, store.StatsSummary{}, errBroken
+			Refresh: func(context.Context, time.Duration) (stats.Turn, stats.Summary, error) {
+				return stats.Turn{}, stats.Summary{}, errBroken
 			},
-			Begin: func(context.Context, time.Duration) (stats.Measurement, store.StatsTurn, error) {
-				return nil, store.StatsTurn{}, errBroken
+			Begin: func(context.Context, time.Duration) (stats.Measurement, stats.Turn, error) {
+				return nil, stats.Turn{}, errBroken
 			},
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 59*time.Second)
@@ -169,21 +169,21 @@ func TestMeasurementSleepsBetweenSteps(t *testing.T) {
 		const s = time.Second
 		var measurements []*steps
 		var began time.Time
-		refreshes := &script{turns: []turn{{state: store.StatsDone}}}
+		refreshes := &script{turns: []turn{{state: stats.Done}}}
 		run(t, stats.Config{Interval: s, RetainedBytesInterval: time.Minute}, noop.Meter{}, stats.Work{
-			Refresh: func(context.Context, time.Duration) (store.StatsTurn, store.StatsSummary, error) {
-				return refreshes.next().answer(), store.StatsSummary{}, nil
+			Refresh: func(context.Context, time.Duration) (stats.Turn, stats.Summary, error) {
+				return refreshes.next().answer(), stats.Summary{}, nil
 			},
-			Begin: func(_ context.Context, every time.Duration) (stats.Measurement, store.StatsTurn, error) {
+			Begin: func(_ context.Context, every time.Duration) (stats.Measurement, stats.Turn, error) {
 				require.Equal(t, time.Minute, every)
 				require.NotEmpty(t, refreshes.asked, "the first refresh makes the rows")
 				if began.IsZero() {
 					began = time.Now()
 				}
 				measurements = append(measurements, &steps{left: 3, script: &script{began: began, turns: []turn{
-					{state: store.StatsDone, takes: s / 10}, {state: store.StatsBusy}, {err: errBroken}, {state: store.StatsDone, takes: s / 10},
+					{state: stats.Done, takes: s / 10}, {state: stats.Busy}, {err: errBroken}, {state: stats.Done, takes: s / 10},
 				}}})
-				return measurements[len(measurements)-1], store.StatsTurn{State: store.StatsDone}, nil
+				return measurements[len(measurements)-1], stats.Turn{State: stats.Done}, nil
 			},
 		}, 62*s)
 		require.Len(t, measurements, 2, "the next one a minute after the start of the first")
@@ -203,13 +203,13 @@ func TestMetricsRecordOutcomesAndAges(t *testing.T) {
 		reader := sdkmetric.NewManualReader()
 		meter := sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test")
 		db := &script{turns: []turn{
-			{state: store.StatsDone, takes: 100 * time.Millisecond}, {state: store.StatsBusy},
-			{state: store.StatsEarly, since: 4 * time.Second, wait: 6 * time.Second}, {err: errBroken},
-			{state: store.StatsEarly, since: time.Hour, wait: time.Hour},
+			{state: stats.Done, takes: 100 * time.Millisecond}, {state: stats.Busy},
+			{state: stats.Early, since: 4 * time.Second, wait: 6 * time.Second}, {err: errBroken},
+			{state: stats.Early, since: time.Hour, wait: time.Hour},
 		}}
-		run(t, defaults(t), meter, stats.Work{Begin: never, Refresh: func(context.Context, time.Duration) (store.StatsTurn, store.StatsSummary, error) {
+		run(t, defaults(t), meter, stats.Work{Begin: never, Refresh: func(context.Context, time.Duration) (stats.Turn, stats.Summary, error) {
 			a := db.next()
-			return a.answer(), store.StatsSummary{}, a.err
+			return a.answer(), stats.Summary{}, a.err
 		}}, 30*time.Second)
 		var all metricdata.ResourceMetrics
 		require.NoError(t, reader.Collect(t.Context(), &all))
@@ -242,57 +242,23 @@ func TestMetricsRecordOutcomesAndAges(t *testing.T) {
 	})
 }
 
-// replicas returns n Reconcilers on one database.
-func replicas(t *testing.T, cfg stats.Config, n int) (*pgdb.DB, []*stats.Reconciler) {
-	t.Helper()
-	db := pgtest.New(t)
-	list := make([]*stats.Reconciler, n)
-	for i := range list {
-		list[i] = stats.New(cfg, stats.Deps{Store: store.New(db), Log: logtest.New(t), Meter: noop.Meter{}})
-	}
-	return db, list
-}
-
 // Two replicas together do the work of one, and the statistics are correct.
 func TestReplicasTakeTurns(t *testing.T) {
 	t.Parallel()
-	db, list := replicas(t, stats.Config{Interval: time.Hour, RetainedBytesInterval: time.Hour}, 2)
-	s := store.New(db)
-	_, err := s.PushBundle(t.Context(), []store.PushSegment{{
-		Tenant: store.DefaultTenant(), Queue: "q", Partition: "p", Count: 2, Hashes: make([]byte, 32), Blob: []byte("blob"),
-		Verified: store.VerifiedMinted,
-	}}, store.WaitForLocks)
-	require.NoError(t, err)
+	b := setup(t)
+	b.Queued(sqltest.Fresh("q", "p", 2))
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, len(list))
-	for _, r := range list {
-		go func() { ended <- r.Run(ctx) }()
+	var replicas errgroup.Group
+	for range 2 {
+		r := stats.New(stats.Config{Interval: time.Hour, RetainedBytesInterval: time.Hour}, stats.Deps{DB: b.DB, Log: logtest.New(t), Meter: noop.Meter{}})
+		replicas.Go(func() error { return r.Run(ctx) })
 	}
 	require.Eventually(t, func() bool {
-		total, bytes := shown(t, s)
-		return total == 2 && bytes == 4
+		return b.Count(`SELECT count(*) FROM queen.stats WHERE stat_type = 'queue' AND total_messages = 2 AND retained_bytes = 1`) == 1
 	}, time.Minute, 5*time.Millisecond)
-	turn, _, err := s.RefreshStats(t.Context(), time.Hour)
+	turn, _, err := b.calls.RefreshStats(t.Context(), time.Hour)
 	require.NoError(t, err)
-	require.NotEqual(t, store.StatsDone, turn.State, "the clock is the database's")
+	require.NotEqual(t, stats.Done, turn.State, "the clock is the database's")
 	cancel()
-	for range list {
-		require.NoError(t, <-ended)
-	}
-}
-
-// shown returns the retained messages and bytes of the only queue, according to the statistics.
-func shown(t *testing.T, s *store.Store) (messages, bytes int64) {
-	t.Helper()
-	doc, err := s.StatusQueues(t.Context(), store.StatusFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant())})
-	require.NoError(t, err)
-	var out struct {
-		Queues []struct {
-			Messages      struct{ Total int64 }
-			RetainedBytes int64
-		}
-	}
-	require.NoError(t, json.Unmarshal(doc, &out))
-	require.Len(t, out.Queues, 1)
-	return out.Queues[0].Messages.Total, out.Queues[0].RetainedBytes
+	require.NoError(t, replicas.Wait())
 }

@@ -1,4 +1,4 @@
-package store
+package stats
 
 import (
 	"bytes"
@@ -12,8 +12,12 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
+
+// Database makes the database calls of a Reconciler. It is safe for concurrent use.
+type Database struct{ DB *pgdb.DB }
 
 // These sizes keep each statement of the statistics refresh short.
 const (
@@ -28,26 +32,26 @@ const (
 	statsRetainedJob = "stats_retained_bytes"
 )
 
-// StatsState is the outcome of an attempt to run a statistics job.
-type StatsState string
+// State is the outcome of an attempt to run a statistics job.
+type State string
 
 // The possible outcomes.
 const (
-	StatsDone  StatsState = "done"
-	StatsBusy  StatsState = "busy"  // another replica holds the lock; nothing was done
-	StatsEarly StatsState = "early" // it is not due yet; nothing was done
+	Done  State = "done"
+	Busy  State = "busy"  // another replica holds the lock; nothing was done
+	Early State = "early" // it is not due yet; nothing was done
 )
 
-// StatsTurn is the result of an attempt to run a statistics job.
-type StatsTurn struct {
-	State StatsState
-	// For StatsEarly, Since is the time since any replica last started the job, and Wait the time
+// Turn is the result of an attempt to run a statistics job.
+type Turn struct {
+	State State
+	// For Early, Since is the time since any replica last started the job, and Wait the time
 	// until it is due.
 	Since, Wait time.Duration
 }
 
-// StatsSummary describes a completed refresh of queen.stats.
-type StatsSummary struct {
+// Summary describes a completed refresh of queen.stats.
+type Summary struct {
 	Queues      int64     `json:"queuesUpdated"`
 	Partitions  int64     `json:"segPartitions"`
 	Namespaces  int64     `json:"namespaces"`
@@ -59,14 +63,14 @@ type StatsSummary struct {
 // lock 737002. It does nothing if another replica holds the lock, if any replica started a refresh
 // less than every ago, or if refreshing now would use more than 5% of the time. If every is 0, a
 // refresh is always due.
-func (s *Store) RefreshStats(ctx context.Context, every time.Duration) (StatsTurn, StatsSummary, error) {
-	return s.refreshStats(ctx, every, statsPagePartitions, statsWriteQueues)
+func (d Database) RefreshStats(ctx context.Context, every time.Duration) (Turn, Summary, error) {
+	return d.refreshStats(ctx, every, statsPagePartitions, statsWriteQueues)
 }
 
-func (s *Store) refreshStats(ctx context.Context, every time.Duration, partitions, queues int) (turn StatsTurn, sum StatsSummary, err error) {
-	turn, err = s.statsTurn(ctx, "refresh stats", func(ctx context.Context, tx pgx.Tx) (StatsTurn, error) {
+func (d Database) refreshStats(ctx context.Context, every time.Duration, partitions, queues int) (turn Turn, sum Summary, err error) {
+	turn, err = d.statsTurn(ctx, "refresh stats", func(ctx context.Context, tx pgx.Tx) (Turn, error) {
 		turn, err := statsDue(ctx, tx, statsRefreshJob, every)
-		if err != nil || turn.State != StatsDone {
+		if err != nil || turn.State != Done {
 			return turn, err
 		}
 		sum, err = refreshStats(ctx, tx, partitions, queues)
@@ -75,23 +79,17 @@ func (s *Store) refreshStats(ctx context.Context, every time.Duration, partition
 	return turn, sum, err
 }
 
-// RefreshStatsNow refreshes immediately in one call, without the lock and without changing the
-// schedule (log_refresh_all_stats_v1). It returns the summary for the HTTP response.
-func (s *Store) RefreshStatsNow(ctx context.Context) (json.RawMessage, error) {
-	return sqlcall.ForAll(s.db).JSON(ctx, "refresh stats", `SELECT queen.log_refresh_all_stats_v1()`)
-}
-
 // statsTurn runs fn in a transaction that holds the statistics lock. It does nothing if the lock is
 // taken.
-func (s *Store) statsTurn(ctx context.Context, name string, fn func(context.Context, pgx.Tx) (StatsTurn, error)) (turn StatsTurn, err error) {
-	err = sqlcall.ForAll(s.db).Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
+func (d Database) statsTurn(ctx context.Context, name string, fn func(context.Context, pgx.Tx) (Turn, error)) (turn Turn, err error) {
+	err = sqlcall.ForAll(d.DB).Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			var locked bool
 			if err := tx.QueryRow(ctx, `SELECT queen.log_stats_lock_v1()`).Scan(&locked); err != nil {
 				return err
 			}
 			if !locked {
-				turn = StatsTurn{State: StatsBusy}
+				turn = Turn{State: Busy}
 				return nil
 			}
 			var err error
@@ -104,19 +102,19 @@ func (s *Store) statsTurn(ctx context.Context, name string, fn func(context.Cont
 
 // statsDue checks a job's schedule. It is a separate statement because its snapshot must be taken
 // after the lock.
-func statsDue(ctx context.Context, tx pgx.Tx, job string, every time.Duration) (StatsTurn, error) {
+func statsDue(ctx context.Context, tx pgx.Tx, job string, every time.Duration) (Turn, error) {
 	if every <= 0 {
-		return StatsTurn{State: StatsDone}, nil
+		return Turn{State: Done}, nil
 	}
 	var since, wait int64 // milliseconds
 	err := tx.QueryRow(ctx, `SELECT r_since, r_wait FROM queen.log_stats_clock_v1($1, $2)`, job, every.Milliseconds()).Scan(&since, &wait)
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
-		return StatsTurn{}, err
+		return Turn{}, err
 	}
 	if wait <= 0 {
-		return StatsTurn{State: StatsDone}, nil
+		return Turn{State: Done}, nil
 	}
-	return StatsTurn{State: StatsEarly, Since: time.Duration(since) * time.Millisecond, Wait: time.Duration(wait) * time.Millisecond}, nil
+	return Turn{State: Early, Since: time.Duration(since) * time.Millisecond, Wait: time.Duration(wait) * time.Millisecond}, nil
 }
 
 // statsBegan records the start of this transaction as the job's last run.
@@ -134,16 +132,16 @@ type queueSums struct {
 
 // refreshStats reads everything before it writes, so that the transaction holds no row locks and
 // does not hold back vacuum while it reads.
-func refreshStats(ctx context.Context, tx pgx.Tx, pageSize, queues int) (StatsSummary, error) {
+func refreshStats(ctx context.Context, tx pgx.Tx, pageSize, queues int) (Summary, error) {
 	queueStats, err := sumPages(ctx, tx, pageSize)
 	if err != nil {
-		return StatsSummary{}, err
+		return Summary{}, err
 	}
 	var written, partitions int64
 	for chunk := range slices.Chunk(queueStats, queues) {
 		n, err := writeSums(ctx, tx, chunk)
 		if err != nil {
-			return StatsSummary{}, err
+			return Summary{}, err
 		}
 		written += n
 	}
@@ -152,11 +150,11 @@ func refreshStats(ctx context.Context, tx pgx.Tx, pageSize, queues int) (StatsSu
 	}
 	var doc []byte
 	if err := tx.QueryRow(ctx, `SELECT queen.log_stats_finish_v1($1, $2)`, written, partitions).Scan(&doc); err != nil {
-		return StatsSummary{}, err
+		return Summary{}, err
 	}
-	var sum StatsSummary
+	var sum Summary
 	if err := json.Unmarshal(doc, &sum); err != nil {
-		return StatsSummary{}, fmt.Errorf("%w: %w", sqlcall.ErrUnreadable, err)
+		return Summary{}, fmt.Errorf("%w: %w", sqlcall.ErrUnreadable, err)
 	}
 	return sum, statsBegan(ctx, tx, statsRefreshJob)
 }
@@ -222,23 +220,17 @@ func (f *queueSums) add(p queueSums) {
 
 // writeSums writes the statistics rows of some queues and returns how many it wrote.
 func writeSums(ctx context.Context, tx pgx.Tx, chunk []*queueSums) (written int64, err error) {
-	err = tx.QueryRow(ctx, `SELECT queen.log_stats_write_v1($1, $2, $3, $4, $5, $6, $7)`,
-		values(chunk, func(f *queueSums) uuid.UUID { return f.queue }),
-		values(chunk, func(f *queueSums) int64 { return f.partitions }),
-		values(chunk, func(f *queueSums) int64 { return f.total }),
-		values(chunk, func(f *queueSums) int64 { return f.pending }),
-		values(chunk, func(f *queueSums) int64 { return f.leased }),
-		values(chunk, func(f *queueSums) int64 { return f.deadLetters }),
-		values(chunk, func(f *queueSums) *time.Time { return f.oldest }),
-	).Scan(&written)
-	return written, err
-}
-
-// values extracts one field from every row.
-func values[R, V any](rows []R, value func(R) V) []V {
-	out := make([]V, len(rows))
-	for i, r := range rows {
-		out[i] = value(r)
+	var (
+		queues                                          []uuid.UUID
+		partitions, total, pending, leased, deadLetters []int64
+		oldest                                          []*time.Time
+	)
+	for _, f := range chunk {
+		queues, partitions, total = append(queues, f.queue), append(partitions, f.partitions), append(total, f.total)
+		pending, leased, deadLetters = append(pending, f.pending), append(leased, f.leased), append(deadLetters, f.deadLetters)
+		oldest = append(oldest, f.oldest)
 	}
-	return out
+	err = tx.QueryRow(ctx, `SELECT queen.log_stats_write_v1($1, $2, $3, $4, $5, $6, $7)`,
+		queues, partitions, total, pending, leased, deadLetters, oldest).Scan(&written)
+	return written, err
 }

@@ -1,4 +1,4 @@
-package store
+package stats
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 // is a short transaction under the statistics lock, and a failed step can be retried. It is not
 // safe for concurrent use.
 type RetainedBytes struct {
-	store    *Store
+	db       Database
 	page     int
 	position segmentKey
 	scanned  bool
@@ -30,27 +30,27 @@ type retained struct{ segments, bytes int64 }
 
 // BeginRetainedBytes starts a scan if every has passed since any replica last started one. The scan
 // is recorded as started immediately, so other replicas do not repeat it even if this one fails.
-func (s *Store) BeginRetainedBytes(ctx context.Context, every time.Duration) (*RetainedBytes, StatsTurn, error) {
-	return s.beginRetainedBytes(ctx, every, statsPageSegments)
+func (d Database) BeginRetainedBytes(ctx context.Context, every time.Duration) (*RetainedBytes, Turn, error) {
+	return d.beginRetainedBytes(ctx, every, statsPageSegments)
 }
 
-func (s *Store) beginRetainedBytes(ctx context.Context, every time.Duration, page int) (walk *RetainedBytes, turn StatsTurn, err error) {
-	turn, err = s.statsTurn(ctx, "begin to measure the retained bytes", func(ctx context.Context, tx pgx.Tx) (StatsTurn, error) {
+func (d Database) beginRetainedBytes(ctx context.Context, every time.Duration, page int) (walk *RetainedBytes, turn Turn, err error) {
+	turn, err = d.statsTurn(ctx, "begin to measure the retained bytes", func(ctx context.Context, tx pgx.Tx) (Turn, error) {
 		turn, err := statsDue(ctx, tx, statsRetainedJob, every)
-		if err != nil || turn.State != StatsDone {
+		if err != nil || turn.State != Done {
 			return turn, err
 		}
 		ids, err := statsQueues(ctx, tx)
 		if err != nil {
 			return turn, err
 		}
-		walk = &RetainedBytes{store: s, page: page, unsaved: ids, sums: make(map[uuid.UUID]*retained, len(ids))}
+		walk = &RetainedBytes{db: d, page: page, unsaved: ids, sums: make(map[uuid.UUID]*retained, len(ids))}
 		for _, id := range ids {
 			walk.sums[id] = &retained{}
 		}
 		return turn, statsBegan(ctx, tx, statsRetainedJob)
 	})
-	if err != nil || turn.State != StatsDone {
+	if err != nil || turn.State != Done {
 		return nil, turn, err
 	}
 	return walk, turn, nil
@@ -60,21 +60,21 @@ func (s *Store) beginRetainedBytes(ctx context.Context, every time.Duration, pag
 func (w *RetainedBytes) Finished() bool { return w.scanned && len(w.unsaved) == 0 }
 
 // Step measures the next page of segments or, after the last page, writes the sums of some queues.
-// StatsBusy means that nothing was done.
-func (w *RetainedBytes) Step(ctx context.Context) (StatsTurn, error) {
+// Busy means that nothing was done.
+func (w *RetainedBytes) Step(ctx context.Context) (Turn, error) {
 	if !w.scanned {
 		return w.measure(ctx)
 	}
 	return w.save(ctx)
 }
 
-func (w *RetainedBytes) measure(ctx context.Context) (StatsTurn, error) {
+func (w *RetainedBytes) measure(ctx context.Context) (Turn, error) {
 	var page []retainedRow
-	turn, err := w.store.statsTurn(ctx, "measure the retained bytes", func(ctx context.Context, tx pgx.Tx) (_ StatsTurn, err error) {
+	turn, err := w.db.statsTurn(ctx, "measure the retained bytes", func(ctx context.Context, tx pgx.Tx) (_ Turn, err error) {
 		page, err = readRetained(ctx, tx, w.position, w.page)
-		return StatsTurn{State: StatsDone}, err
+		return Turn{State: Done}, err
 	})
-	if err != nil || turn.State != StatsDone {
+	if err != nil || turn.State != Done {
 		return turn, err
 	}
 	w.scanned = true
@@ -111,18 +111,20 @@ func readRetained(ctx context.Context, tx pgx.Tx, after segmentKey, limit int) (
 	})
 }
 
-func (w *RetainedBytes) save(ctx context.Context) (StatsTurn, error) {
+func (w *RetainedBytes) save(ctx context.Context) (Turn, error) {
 	chunk := w.unsaved[:min(statsWriteQueues, len(w.unsaved))]
 	if len(chunk) == 0 {
-		return StatsTurn{State: StatsDone}, nil
+		return Turn{State: Done}, nil
 	}
-	turn, err := w.store.statsTurn(ctx, "write the retained bytes", func(ctx context.Context, tx pgx.Tx) (StatsTurn, error) {
-		_, err := tx.Exec(ctx, `SELECT queen.log_stats_bytes_write_v1($1, $2, $3)`, chunk,
-			values(chunk, func(id uuid.UUID) int64 { return w.sums[id].segments }),
-			values(chunk, func(id uuid.UUID) int64 { return w.sums[id].bytes }))
-		return StatsTurn{State: StatsDone}, err
+	var segments, bytes []int64
+	for _, id := range chunk {
+		segments, bytes = append(segments, w.sums[id].segments), append(bytes, w.sums[id].bytes)
+	}
+	turn, err := w.db.statsTurn(ctx, "write the retained bytes", func(ctx context.Context, tx pgx.Tx) (Turn, error) {
+		_, err := tx.Exec(ctx, `SELECT queen.log_stats_bytes_write_v1($1, $2, $3)`, chunk, segments, bytes)
+		return Turn{State: Done}, err
 	})
-	if err == nil && turn.State == StatsDone {
+	if err == nil && turn.State == Done {
 		w.unsaved = w.unsaved[len(chunk):]
 	}
 	return turn, err

@@ -1,4 +1,4 @@
-package store_test
+package stats_test
 
 import (
 	"context"
@@ -12,100 +12,88 @@ import (
 
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
+	"github.com/queenmq/queen/services/maintainer/internal/stats"
 )
-
-// meanwhile runs fn while another transaction has run statement and is still open.
-func (b *bench) meanwhile(statement string, fn func(), args ...any) {
-	b.t.Helper()
-	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, statement, args...); err != nil {
-				return err
-			}
-			fn()
-			return nil
-		})
-	}))
-}
 
 func TestOnlyOneReplicaRefreshes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("q", "p", 1))
-	b.meanwhile(`SELECT pg_advisory_xact_lock(737002)`, func() {
-		turn, sum, err := b.store.RefreshStats(t.Context(), 0)
+	b.Queued(sqltest.Fresh("q", "p", 1))
+	b.Inside(`SELECT pg_advisory_xact_lock(737002)`, func() {
+		turn, sum, err := b.calls.RefreshStats(t.Context(), 0)
 		require.NoError(t, err)
-		require.Equal(t, store.StatsTurn{State: store.StatsBusy}, turn)
+		require.Equal(t, stats.Turn{State: stats.Busy}, turn)
 		require.Zero(t, sum)
-		require.Zero(t, b.count(`SELECT count(*) FROM queen.stats`))
-		_, err = b.store.RefreshStatsNow(t.Context())
+		require.Zero(t, b.Count(`SELECT count(*) FROM queen.stats`))
+		err = b.Try(refreshNow)
 		require.NoError(t, err, "an operator is not made to wait")
 		require.Len(t, b.keys("queue"), 1)
 	})
 	b.refresh()
 	var locks int64
-	b.one([]any{&locks}, `SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`)
+	b.One([]any{&locks}, `SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`)
 	require.Zero(t, locks, "the lock ends with the refresh")
 }
 
 func TestARefreshIsDueOnceForAllReplicas(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	state := func(every time.Duration) store.StatsState {
+	state := func(every time.Duration) stats.State {
 		t.Helper()
-		turn, _, err := b.store.RefreshStats(t.Context(), every)
+		turn, _, err := b.calls.RefreshStats(t.Context(), every)
 		require.NoError(t, err)
-		if turn.State == store.StatsEarly {
+		if turn.State == stats.Early {
 			require.Positive(t, turn.Wait)
 			require.LessOrEqual(t, turn.Wait, every)
 		}
 		return turn.State
 	}
 	clock := func(sinceStart, duration string) {
-		b.exec(`UPDATE queen.system_state SET updated_at = now() - $1::text::interval,
+		b.Exec(`UPDATE queen.system_state SET updated_at = now() - $1::text::interval,
 			value = jsonb_build_object('elapsedMs', 1000 * extract(epoch FROM $2::text::interval)::int) WHERE key = 'stats_refresh'`, sinceStart, duration)
 	}
-	_, err := b.store.RefreshStatsNow(t.Context())
+	err := b.Try(refreshNow)
 	require.NoError(t, err)
-	require.Equal(t, store.StatsDone, state(time.Hour), "a refresh on request does not move the clock")
-	require.Equal(t, store.StatsEarly, state(time.Hour), "of whichever replica")
-	require.Equal(t, store.StatsDone, state(0), "0 does not ask")
-	require.Equal(t, store.StatsEarly, state(time.Hour), "but counts")
+	require.Equal(t, stats.Done, state(time.Hour), "a refresh on request does not move the clock")
+	require.Equal(t, stats.Early, state(time.Hour), "of whichever replica")
+	require.Equal(t, stats.Done, state(0), "0 does not ask")
+	require.Equal(t, stats.Early, state(time.Hour), "but counts")
 
 	clock("59 minutes", "0 s")
-	require.Equal(t, store.StatsEarly, state(time.Hour))
+	require.Equal(t, stats.Early, state(time.Hour))
 	clock("1 hour", "0 s")
-	require.Equal(t, store.StatsDone, state(time.Hour))
+	require.Equal(t, stats.Done, state(time.Hour))
 	clock("1 hour", "10 minutes")
-	turn, _, err := b.store.RefreshStats(t.Context(), time.Hour)
+	turn, _, err := b.calls.RefreshStats(t.Context(), time.Hour)
 	require.NoError(t, err)
-	require.Equal(t, store.StatsEarly, turn.State, "it rests twenty times as long as it took")
+	require.Equal(t, stats.Early, turn.State, "it rests twenty times as long as it took")
 	require.InDelta(t, 2.5*60, turn.Wait.Minutes(), 1, "after its end")
 	require.InDelta(t, 60, turn.Since.Minutes(), 1)
 	clock("-1 minute", "0 s")
-	require.Equal(t, store.StatsDone, state(time.Hour), "a clock that was set back stops nothing")
+	require.Equal(t, stats.Done, state(time.Hour), "a clock that was set back stops nothing")
 	clock("211 minutes", "10 minutes")
-	require.Equal(t, store.StatsDone, state(time.Hour))
+	require.Equal(t, stats.Done, state(time.Hour))
 }
 
 func TestARefreshThatFailsIsDueAgain(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("q", "p", 1))
-	b.exec(`ALTER TABLE queen.stats ADD CONSTRAINT refuse CHECK (stat_type <> 'system')`)
-	_, _, err := b.store.RefreshStats(t.Context(), time.Hour)
+	b.Queued(sqltest.Fresh("q", "p", 1))
+	b.Exec(`ALTER TABLE queen.stats ADD CONSTRAINT refuse CHECK (stat_type <> 'system')`)
+	_, _, err := b.calls.RefreshStats(t.Context(), time.Hour)
 	require.ErrorContains(t, err, "refresh stats")
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.stats`), "all or nothing")
-	b.exec(`ALTER TABLE queen.stats DROP CONSTRAINT refuse`)
-	turn, _, err := b.store.RefreshStats(t.Context(), time.Hour)
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.stats`), "all or nothing")
+	b.Exec(`ALTER TABLE queen.stats DROP CONSTRAINT refuse`)
+	turn, _, err := b.calls.RefreshStats(t.Context(), time.Hour)
 	require.NoError(t, err)
-	require.Equal(t, store.StatsDone, turn.State)
+	require.Equal(t, stats.Done, turn.State)
 }
 
 func TestARefreshBoundsItsStatements(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+	require.NoError(t, b.DB.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			for name, want := range map[string]string{"statement_timeout": "5s", "idle_in_transaction_session_timeout": "5s"} {
 				var locked bool
@@ -119,7 +107,7 @@ func TestARefreshBoundsItsStatements(t *testing.T) {
 		})
 	}))
 	var after string
-	b.one([]any{&after}, `SHOW statement_timeout`)
+	b.One([]any{&after}, `SHOW statement_timeout`)
 	require.Equal(t, "35s", after, "for the transaction only")
 }
 
@@ -128,15 +116,15 @@ func TestARefreshBoundsItsStatements(t *testing.T) {
 func TestARefreshDoesNotWaitForADeletion(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("stays", "p", 1))
-	b.queued(segment("known", "p", 1))
+	b.Queued(sqltest.Fresh("stays", "p", 1))
+	b.Queued(sqltest.Fresh("known", "p", 1))
 	b.refresh()
-	b.queued(segment("new", "p", 1))
+	b.Queued(sqltest.Fresh("new", "p", 1))
 	for _, queue := range []string{"new", "known"} {
-		b.meanwhile(`SELECT queen.delete_queue_v1($1)`, func() {
-			turn, sum, err := b.store.RefreshStats(t.Context(), 0)
+		b.Inside(`SELECT queen.delete_queue_v1($1)`, func() {
+			turn, sum, err := b.calls.RefreshStats(t.Context(), 0)
 			require.NoError(t, err)
-			require.Equal(t, store.StatsDone, turn.State)
+			require.Equal(t, stats.Done, turn.State)
 			require.EqualValues(t, map[string]int{"new": 2, "known": 1}[queue], sum.Queues)
 		}, queue)
 		b.refresh()
@@ -149,31 +137,31 @@ func TestARefreshDoesNotWaitForADeletion(t *testing.T) {
 func TestAQueueDeletedInTheMiddleIsNoError(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("q", "p", 1))
+	b.Queued(sqltest.Fresh("q", "p", 1))
 	gone, here := uuid.New(), uuid.MustParse(b.queueID("q"))
 	ones := []int64{1, 1}
 	const write = `SELECT queen.log_stats_write_v1($1, $2, $2, $2, $2, $2, ARRAY[NULL, NULL]::timestamptz[])`
-	require.EqualValues(t, 1, b.count(write, []uuid.UUID{gone, here}, ones))
+	require.EqualValues(t, 1, b.Count(write, []uuid.UUID{gone, here}, ones))
 	require.Equal(t, []string{here.String()}, b.keys("queue"))
-	require.EqualValues(t, 1, b.count(`SELECT queen.log_stats_bytes_write_v1($1, $2, $2)`, []uuid.UUID{gone, here}, ones))
+	require.EqualValues(t, 1, b.Count(`SELECT queen.log_stats_bytes_write_v1($1, $2, $2)`, []uuid.UUID{gone, here}, ones))
 }
 
 // A deletion waits for a refresh that is writing, and both succeed.
 func TestADeletionWaitsForTheRefresh(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("q", "p", 1))
+	b.Queued(sqltest.Fresh("q", "p", 1))
 	deleted := make(chan error, 1)
-	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+	require.NoError(t, b.DB.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			if _, err := tx.Exec(ctx, `SELECT queen.log_refresh_all_stats_v1()`); err != nil {
 				return err
 			}
 			go func() {
-				_, err := b.store.DeleteQueue(t.Context(), store.DefaultTenant(), "q")
+				err := b.Try(`SELECT queen.delete_queue_v1($1)`, "q")
 				deleted <- err
 			}()
-			return waitUntilBlocked(ctx, tx, 1)
+			return sqltest.WaitUntilBlocked(ctx, tx, 1)
 		})
 	}))
 	require.NoError(t, <-deleted)
@@ -185,19 +173,19 @@ func TestADeletionWaitsForTheRefresh(t *testing.T) {
 func TestConcurrentRefreshesSerialiseRollups(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.configure("q", `{"namespace": "n", "task": "t"}`, false)
+	b.Configure("q", `{"namespace": "n", "task": "t"}`)
 	b.refresh()
 	refreshed := make(chan error, 1)
-	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+	require.NoError(t, b.DB.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			if _, err := tx.Exec(ctx, `SELECT 1 FROM queen.stats WHERE stat_type = 'system' FOR NO KEY UPDATE`); err != nil {
 				return err
 			}
 			go func() {
-				_, err := b.store.RefreshStatsNow(t.Context())
+				err := b.Try(refreshNow)
 				refreshed <- err
 			}()
-			if err := waitUntilBlocked(ctx, tx, 1); err != nil {
+			if err := sqltest.WaitUntilBlocked(ctx, tx, 1); err != nil {
 				return err
 			}
 			tag, err := tx.Exec(ctx, `SELECT 1 FROM queen.stats WHERE stat_type IN ('namespace', 'task') FOR UPDATE SKIP LOCKED`)
@@ -212,21 +200,27 @@ func TestConcurrentRefreshesSerialiseRollups(t *testing.T) {
 // locked those rows and is waiting for one that the first refresh holds.
 func TestARefreshDoesNotWaitForTheFirstRowsOfAnother(t *testing.T) {
 	t.Parallel()
-	b := setupPop(t)
+	b := setup(t)
 	const write = `SELECT queen.log_stats_write_v1(array_agg(id), array_agg($1::bigint), array_agg($1), array_agg($1),
 		array_agg($1), array_agg($1), array_agg(now())) FROM queen.queues WHERE name = ANY ($2)`
-	b.lay("known", "p")
+	b.Configure("known", `{}`)
 	b.refresh()
-	b.lay("new", "p")
-	release := b.hold(write, 7, []string{"new"})
-	b.promptly(write, 8, []string{"known", "new"})
-	release()
+	b.Configure("new", `{}`)
+	b.Inside(write, func() {
+		b.InTx(func(ctx context.Context, tx pgx.Tx) {
+			_, err := tx.Exec(ctx, `SET LOCAL lock_timeout = '200ms'`)
+			require.NoError(t, err)
+			_, err = tx.Exec(ctx, write, 8, []string{"known", "new"})
+			require.NoError(t, err)
+		})
+	}, 7, []string{"new"})
 	require.EqualValues(t, 7, b.counts("queue", b.queueID("new")).Total)
 	require.EqualValues(t, 8, b.counts("queue", b.queueID("known")).Total)
 
-	b.lay("newer", "p")
-	b.hold(write, 9, []string{"known"})
-	require.EqualValues(t, 1, b.count(write, 9, []string{"newer"}), "a refresh that creates no row does not block others")
+	b.Configure("newer", `{}`)
+	b.Inside(write, func() {
+		require.EqualValues(t, 1, b.Count(write, 9, []string{"newer"}), "a refresh that creates no row does not block others")
+	}, 9, []string{"known"})
 }
 
 // Two replicas and an operator refresh concurrently with pushes, pops, seeks and deletions. Nothing
@@ -236,20 +230,19 @@ func TestRefreshesUnderConcurrentTraffic(t *testing.T) {
 	b := setup(t)
 	rounds := longtest.Pick(10, 40)
 	queues := []string{"a", "b", "c", "d"}
-	pop := popArgs("g", 1)
-	pop.AutoAck, pop.SubMode = true, "all"
+	pop := store.Pop{Tenant: store.DefaultTenant(), Group: "g", Budget: 1, AutoAck: true, SubMode: "all"}
 	var work errgroup.Group
 	for _, queue := range queues {
 		work.Go(func() error {
 			for range rounds {
-				_, err := b.store.PushMulti(t.Context(), []store.PushSegment{fresh(queue, "p", 2), fresh(queue, "r", 1)})
-				if err != nil && !aborted(err) {
+				_, err := b.Store.PushBundle(t.Context(), []store.PushSegment{sqltest.Fresh(queue, "p", 2), sqltest.Fresh(queue, "r", 1)}, store.WaitForLocks)
+				if err != nil && !sqltest.Aborted(err) {
 					return err
 				}
-				if _, err := b.store.PopSpecific(t.Context(), queue, "p", pop); err != nil {
+				if _, err := b.Store.PopSpecific(t.Context(), queue, "p", pop); err != nil {
 					return err
 				}
-				if _, err := b.store.SeekPartition(t.Context(), pop.Tenant, queue, "r", pop.Group, store.SeekTo{End: true}); err != nil {
+				if err := b.Try(`SELECT queen.log_seek_partition_v1('g', $1, 'r', TRUE, NULL, $2, NULL)`, queue, pop.Tenant); err != nil {
 					return err
 				}
 			}
@@ -258,7 +251,7 @@ func TestRefreshesUnderConcurrentTraffic(t *testing.T) {
 	}
 	work.Go(func() error {
 		for i := range rounds {
-			if _, err := b.store.DeleteQueue(t.Context(), store.DefaultTenant(), queues[i%2]); err != nil {
+			if err := b.Try(`SELECT queen.delete_queue_v1($1)`, queues[i%2]); err != nil {
 				return err
 			}
 		}
@@ -267,7 +260,7 @@ func TestRefreshesUnderConcurrentTraffic(t *testing.T) {
 	for range 2 {
 		work.Go(func() error {
 			for range rounds {
-				if _, _, err := b.store.RefreshStatsPaged(t.Context(), 0, 3, 2); err != nil {
+				if _, _, err := b.calls.RefreshStatsPaged(t.Context(), 0, 3, 2); err != nil {
 					return err
 				}
 			}
@@ -276,14 +269,14 @@ func TestRefreshesUnderConcurrentTraffic(t *testing.T) {
 	}
 	work.Go(func() error {
 		for range rounds {
-			if _, err := b.store.RefreshStatsNow(t.Context()); err != nil {
+			if err := b.Try(refreshNow); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
 	require.NoError(t, work.Wait())
-	require.Equal(t, int64(2*rounds), b.count(`SELECT sum(c.total_consumed) FROM queen.log_consumers AS c
+	require.Equal(t, int64(2*rounds), b.Count(`SELECT sum(c.total_consumed) FROM queen.log_consumers AS c
 		JOIN queen.log_partitions AS p ON p.id = c.partition_id JOIN queen.queues AS q ON q.id = p.queue_id
 		WHERE q.name IN ('c', 'd')`), "every pop of the queues that stay took a message")
 	b.refresh()

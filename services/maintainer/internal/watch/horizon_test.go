@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 func TestAgeOfASlot(t *testing.T) {
@@ -25,10 +23,10 @@ func TestAgeOfASlot(t *testing.T) {
 		now := time.Now()
 		for next := int64(100); next <= 100*polls; next += 100 {
 			now = now.Add(Every)
-			age = clock.age(&store.DatabaseHealth{NextTransaction: next, Horizons: map[string]int64{"slot": c.behind(next)}}, now)
+			age = clock.age(&DatabaseHealth{NextTransaction: next, Horizons: map[string]int64{"slot": c.behind(next)}}, now)
 		}
 		require.Equal(t, c.want, age, name)
 		require.LessOrEqual(t, len(clock.readings), maxReadings, name)
-		require.Zero(t, clock.age(&store.DatabaseHealth{NextTransaction: 100 * polls}, now), "%s, and then dropped", name)
+		require.Zero(t, clock.age(&DatabaseHealth{NextTransaction: 100 * polls}, now), "%s, and then dropped", name)
 	}
 }

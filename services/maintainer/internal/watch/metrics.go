@@ -4,7 +4,6 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/services/internal/meters"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // register creates all gauges.
@@ -32,7 +31,7 @@ func (w *Watch) registerServer(g *meters.Group) {
 	reserved := g.Float("queen.postgres.reserved_connections", "", "Connections reserved for superusers.")
 	freezeAge := g.Float("queen.postgres.freeze_age", "", "Transactions since the oldest one that is not frozen; the server stops writing at two billion.")
 	size := g.Float("queen.postgres.database_size", "By", "Size of the database.")
-	w.health.export(g, func(o meters.Observer, h store.DatabaseHealth) {
+	w.health.export(g, func(o meters.Observer, h DatabaseHealth) {
 		known := func(gauge metric.Float64Observable, value float64) {
 			if value >= 0 {
 				o.Float(gauge, value)
@@ -59,7 +58,7 @@ func (w *Watch) registerStorage(g *meters.Group) {
 	dead := g.Int("queen.postgres.table_dead_rows", "", "Estimated dead rows of a frequently written table.")
 	walSize := g.Int("queen.postgres.wal_size", "By", "Write-ahead log kept on disk; none where the role is not a member of pg_monitor.")
 	walWritten := g.Total("queen.postgres.wal_written", "By", "Write-ahead log written since the server was set up.")
-	w.health.export(g, func(o meters.Observer, h store.DatabaseHealth) {
+	w.health.export(g, func(o meters.Observer, h DatabaseHealth) {
 		for holder, age := range h.Horizons {
 			o.Int(horizon, age, "holder", holder)
 		}
@@ -83,7 +82,7 @@ func (w *Watch) registerQueues(g *meters.Group) {
 	processing := g.Float("queen.queue.processing_messages", "", "Messages of a queue that are leased.")
 	retained := g.Float("queen.queue.retained", "By", "Stored bytes of a queue.")
 	oldest := g.Float("queen.queue.oldest_pending", "s", "Age of the oldest message of a queue that a consumer group has not consumed; 0 without one.")
-	w.backlogs.export(g, func(o meters.Observer, backlogs []store.QueueBacklog) {
+	w.backlogs.export(g, func(o meters.Observer, backlogs []QueueBacklog) {
 		for _, b := range backlogs {
 			o.Float(partitions, float64(b.Partitions), "queue", b.Queue)
 			o.Float(pending, float64(b.Pending), "queue", b.Queue)
@@ -100,7 +99,7 @@ func (w *Watch) registerGroups(g *meters.Group) {
 	messages := g.Int("queen.consumer_group.lag_messages", "", "Messages of a queue that a consumer group has not consumed."+summed)
 	partitions := g.Int("queen.consumer_group.lag_partitions", "", "Partitions that have messages for a consumer group and are not paused, halted or waiting."+summed)
 	halted := g.Int("queen.consumer_group.halted_partitions", "", "Partitions that are halted for a consumer group until they are resumed or skipped."+summed)
-	w.lags.export(g, func(o meters.Observer, lags []store.GroupLag) {
+	w.lags.export(g, func(o meters.Observer, lags []GroupLag) {
 		for _, l := range lags {
 			o.Int(messages, l.Messages, "queue", l.Queue, "group", l.Group)
 			o.Int(partitions, l.Partitions, "queue", l.Queue, "group", l.Group)

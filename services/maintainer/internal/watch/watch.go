@@ -20,7 +20,6 @@ import (
 
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/meters"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (
@@ -40,11 +39,11 @@ const (
 // Other is the label under which the groups without their own series are summed.
 const Other = "other"
 
-// Store is the part of the store that a Watch uses.
+// Store is Database, or the fake of a test.
 type Store interface {
-	DatabaseHealth(ctx context.Context) (store.DatabaseHealth, error)
-	QueueBacklogs(ctx context.Context, maxQueues int) ([]store.QueueBacklog, error)
-	GroupLags(ctx context.Context, maxQueues int) ([]store.GroupLag, error)
+	DatabaseHealth(ctx context.Context) (DatabaseHealth, error)
+	QueueBacklogs(ctx context.Context, maxQueues int) ([]QueueBacklog, error)
+	GroupLags(ctx context.Context, maxQueues int) ([]GroupLag, error)
 	RetentionSwitchedOff(ctx context.Context) (queues int64, err error)
 }
 
@@ -66,9 +65,9 @@ type Watch struct {
 
 	// Polls write these fields, and scrapes read them.
 	up       atomic.Bool
-	health   sample[store.DatabaseHealth]
-	backlogs sample[[]store.QueueBacklog]
-	lags     sample[[]store.GroupLag]
+	health   sample[DatabaseHealth]
+	backlogs sample[[]QueueBacklog]
+	lags     sample[[]GroupLag]
 	off      sample[int64] // queues whose retention is switched off
 }
 
@@ -161,11 +160,11 @@ func (w *Watch) pollGroups(ctx context.Context) error {
 
 // bounded keeps the groups with the most halted partitions, so that an alert can name them, and then
 // those with the largest lag. It sums the rest of each queue under Other.
-func bounded(all []store.GroupLag, most int) []store.GroupLag {
-	slices.SortFunc(all, func(a, b store.GroupLag) int {
+func bounded(all []GroupLag, most int) []GroupLag {
+	slices.SortFunc(all, func(a, b GroupLag) int {
 		return cmp.Or(cmp.Compare(b.Halted, a.Halted), cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Group, b.Group))
 	})
-	kept := make([]store.GroupLag, 0, min(len(all), most))
+	kept := make([]GroupLag, 0, min(len(all), most))
 	others := map[string]int{} // the position in kept of each queue's sum
 	for n, g := range all {
 		if n >= most {
@@ -198,7 +197,7 @@ type reading struct {
 }
 
 // age records a poll, and returns the least time since the oldest transaction that is still held began.
-func (c *horizonClock) age(h *store.DatabaseHealth, now time.Time) time.Duration {
+func (c *horizonClock) age(h *DatabaseHealth, now time.Time) time.Duration {
 	oldest := h.NextTransaction
 	for _, transactions := range h.Horizons {
 		oldest = min(oldest, h.NextTransaction-transactions)

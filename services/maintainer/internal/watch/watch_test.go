@@ -15,7 +15,6 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/maintainer/internal/watch"
 )
@@ -24,24 +23,24 @@ var errAway = errors.New("away")
 
 // database is a fake store that returns the values set by the test.
 type database struct {
-	health  store.DatabaseHealth
-	queues  []store.QueueBacklog
-	groups  []store.GroupLag
+	health  watch.DatabaseHealth
+	queues  []watch.QueueBacklog
+	groups  []watch.GroupLag
 	off     int64
 	err     error
 	lagging time.Duration // duration of a lag poll
 	lags    int           // number of lag polls
 }
 
-func (d *database) DatabaseHealth(context.Context) (store.DatabaseHealth, error) {
+func (d *database) DatabaseHealth(context.Context) (watch.DatabaseHealth, error) {
 	return d.health, d.err
 }
 
-func (d *database) QueueBacklogs(context.Context, int) ([]store.QueueBacklog, error) {
+func (d *database) QueueBacklogs(context.Context, int) ([]watch.QueueBacklog, error) {
 	return d.queues, d.err
 }
 
-func (d *database) GroupLags(context.Context, int) ([]store.GroupLag, error) {
+func (d *database) GroupLags(context.Context, int) ([]watch.GroupLag, error) {
 	d.lags++
 	time.Sleep(d.lagging)
 	return slices.Clone(d.groups), d.err
@@ -101,13 +100,13 @@ func TestGaugesExportTheLastSample(t *testing.T) {
 	on(t, 10, func(t *testing.T, b *bundle) {
 		require.Equal(t, map[string]float64{"queen.postgres.up": 0}, b.collect(t), "nothing was seen yet")
 		wal := int64(16)
-		b.db.health = store.DatabaseHealth{
+		b.db.health = watch.DatabaseHealth{
 			OldestSnapshot: 1, LongestTransaction: 2, LongTransactions: 3, LongestIdle: 4, IdleInTransaction: 5, WaitingForLocks: 6,
 			Connections: 7, MaxConnections: 8, ReservedConnections: 9, Horizons: map[string]int64{"slot": 10},
-			Tables: []store.TableRows{{Table: "kv", Live: 11, Dead: 12}}, DatabaseBytes: 13, FreezeAge: 14, WALWritten: 15, WALBytes: &wal,
+			Tables: []watch.TableRows{{Table: "kv", Live: 11, Dead: 12}}, DatabaseBytes: 13, FreezeAge: 14, WALWritten: 15, WALBytes: &wal,
 		}
-		b.db.queues = []store.QueueBacklog{{Queue: "q", Partitions: 17, Pending: 18, Processing: 19, RetainedBytes: 20, OldestPendingSeconds: 21.5}}
-		b.db.groups = []store.GroupLag{{Queue: "q", Group: "g", Messages: 22, Partitions: 24, Halted: 25}}
+		b.db.queues = []watch.QueueBacklog{{Queue: "q", Partitions: 17, Pending: 18, Processing: 19, RetainedBytes: 20, OldestPendingSeconds: 21.5}}
+		b.db.groups = []watch.GroupLag{{Queue: "q", Group: "g", Messages: 22, Partitions: 24, Halted: 25}}
 		b.db.off = 23
 		require.NoError(t, b.Poll(t.Context()))
 		want := map[string]float64{
@@ -159,7 +158,7 @@ func TestLagPollsTakeATwentiethOfTheTime(t *testing.T) {
 
 func TestTheGroupsThatLagMostAreShown(t *testing.T) {
 	on(t, 1, func(t *testing.T, b *bundle) {
-		lags := func(groups ...store.GroupLag) map[string]float64 {
+		lags := func(groups ...watch.GroupLag) map[string]float64 {
 			b.db.groups = groups
 			time.Sleep(watch.LagEvery)
 			require.NoError(t, b.Poll(t.Context()))
@@ -171,12 +170,12 @@ func TestTheGroupsThatLagMostAreShown(t *testing.T) {
 			}
 			return got
 		}
-		fast, slow, idle := store.GroupLag{Queue: "q", Group: "fast", Messages: 1}, store.GroupLag{Queue: "q", Group: "slow", Messages: 9}, store.GroupLag{Queue: "q", Group: "idle"}
+		fast, slow, idle := watch.GroupLag{Queue: "q", Group: "fast", Messages: 1}, watch.GroupLag{Queue: "q", Group: "slow", Messages: 9}, watch.GroupLag{Queue: "q", Group: "idle"}
 		require.Equal(t, map[string]float64{"group=slow,queue=q": 9, "group=fast,queue=q": 1}, lags(fast, slow))
 		require.Equal(t, map[string]float64{"group=slow,queue=q": 9, "group=fast,queue=q": 1, "group=other,queue=q": 0}, lags(idle, fast, slow))
-		other := store.GroupLag{Queue: "q", Group: "other", Messages: 20}
+		other := watch.GroupLag{Queue: "q", Group: "other", Messages: 20}
 		require.Equal(t, map[string]float64{"group=other,queue=q": 21, "group=slow,queue=q": 9}, lags(fast, slow, other, idle))
-		elsewhere := store.GroupLag{Queue: "p", Group: "g", Messages: 3}
+		elsewhere := watch.GroupLag{Queue: "p", Group: "g", Messages: 3}
 		require.Equal(t, map[string]float64{"group=slow,queue=q": 9, "group=g,queue=p": 3, "group=other,queue=q": 1}, lags(fast, slow, elsewhere, idle))
 		fast.Halted = 1
 		require.Equal(t, map[string]float64{"group=fast,queue=q": 1, "group=slow,queue=q": 9, "group=other,queue=p": 3}, lags(fast, slow, elsewhere),

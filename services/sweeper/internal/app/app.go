@@ -82,7 +82,7 @@ func assemble(w *worker.Worker, cfg *config.Config, counters *collector.Counters
 	}
 	fired := new(atomic.Int64)
 	sweeper, err := timers.New(cfg.Sweeper.Timers, timers.Deps{
-		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, Hints: wakeups, Counters: counters,
+		DB: w.DB(), Packer: packer, Keys: cfg.Postgres.Keys, Hints: wakeups, Counters: counters,
 		Announce: func(tenant uuid.UUID, queue, partition string, count int) {
 			fired.Add(int64(count))
 			peers.pushed(tenant, queue, partition, count)
@@ -94,10 +94,10 @@ func assemble(w *worker.Worker, cfg *config.Config, counters *collector.Counters
 	}
 	w.Tell(sweeper.Rates)
 	firer := schedules.New(schedules.Deps{
-		Store: w.Store(), Log: log.With(slog.String(logging.KeyComponent, "schedules")), Meter: w.Meter("schedules"),
+		Store: schedules.Database{DB: w.DB()}, Log: log.With(slog.String(logging.KeyComponent, "schedules")), Meter: w.Meter("schedules"),
 	})
 	mover, err := staging.New(cfg.Sweeper.Staging, staging.Deps{
-		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, FireDue: firer.FireDue, Announce: peers.pushed, Counters: counters,
+		DB: w.DB(), Packer: packer, Keys: cfg.Postgres.Keys, FireDue: firer.FireDue, Announce: peers.pushed, Counters: counters,
 		Log: log.With(slog.String(logging.KeyComponent, stagingComponent)), Meter: w.Meter(stagingComponent), Phases: sweeper.Phases(),
 	})
 	if err != nil {

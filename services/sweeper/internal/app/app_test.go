@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"encoding/json"
 	"log/slog"
 	"net/http"
 	"os"
@@ -20,6 +19,7 @@ import (
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 	"github.com/queenmq/queen/services/internal/testing/workertest"
 	"github.com/queenmq/queen/services/internal/worker"
 	"github.com/queenmq/queen/services/sweeper/internal/config"
@@ -50,10 +50,9 @@ func build(t *testing.T, cfg *config.Config, log *slog.Logger) *App {
 
 // bundle is the test database.
 type bundle struct {
-	t     *testing.T
-	pg    pgdb.Config
-	db    *pgdb.DB
-	store *store.Store
+	t  *testing.T
+	pg pgdb.Config
+	db *pgdb.DB
 }
 
 func setup(t *testing.T) *bundle {
@@ -62,23 +61,19 @@ func setup(t *testing.T) *bundle {
 	db, err := pgdb.Open(t.Context(), pg)
 	require.NoError(t, err)
 	t.Cleanup(db.Close)
-	return &bundle{t: t, pg: pg, db: db, store: store.New(db)}
+	return &bundle{t: t, pg: pg, db: db}
 }
 
-// schedule adds a due timer and an expiring key.
+// schedule adds a due timer.
 func (b *bundle) schedule(key string) {
 	b.t.Helper()
-	applied, err := b.store.TimersApply(b.t.Context(), store.DefaultTenant(), "", json.RawMessage(
-		`[{"op":"schedule","queue":"q","timerKey":"`+key+`","delayMs":0,"txn":"`+key+`","payload":"e30="}]`))
-	require.NoError(b.t, err)
-	require.Contains(b.t, string(applied.Results), `"scheduled"`)
+	sqltest.On(b.t, b.db).Exec(`SELECT queen.log_timers_apply_v1($1, $2)`,
+		`[{"op":"schedule","queue":"q","timerKey":"`+key+`","delayMs":0,"txn":"`+key+`","payload":"e30="}]`, store.DefaultTenant())
 }
 
 func (b *bundle) pending() bool {
 	b.t.Helper()
-	due, err := b.store.TimersDue(b.t.Context(), store.Shards(0), 1)
-	require.NoError(b.t, err)
-	return due.Due > 0
+	return sqltest.On(b.t, b.db).Count(`SELECT count(*) FROM queen.log_timers`) > 0
 }
 
 func TestSweeperFiresAndStops(t *testing.T) {

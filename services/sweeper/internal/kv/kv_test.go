@@ -21,11 +21,11 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
@@ -67,29 +67,29 @@ func (f *table) call(ctx context.Context, name string) error {
 	return err
 }
 
-func (f *table) KVExpire(ctx context.Context, _ []int16, rows int) (store.KVExpired, error) {
+func (f *table) KVExpire(ctx context.Context, _ []int16, rows int) (kv.KVExpired, error) {
 	if err := f.call(ctx, "expire"); err != nil {
-		return store.KVExpired{}, err
+		return kv.KVExpired{}, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.asked = append(f.asked, rows)
 	n := min(f.expired-f.held, rows)
 	f.expired -= n
-	return store.KVExpired{
+	return kv.KVExpired{
 		Deleted: n, Done: n < rows, Unpruned: f.expired, Capped: f.expired >= 8*rows, Lag: time.Duration(f.expired) * time.Second,
 	}, nil
 }
 
-func (f *table) KVMeasure(ctx context.Context, _ []int16, _ int) (out store.KVUsage, err error) {
+func (f *table) KVMeasure(ctx context.Context, _ []int16, _ int) (out kv.KVUsage, err error) {
 	for i := range f.tenants {
-		out.Tenants = append(out.Tenants, store.KVTenantUsage{Tenant: uuid.UUID{0: byte(i >> 8), 1: byte(i)}, KVRows: 1})
+		out.Tenants = append(out.Tenants, kv.KVTenantUsage{Tenant: uuid.UUID{0: byte(i >> 8), 1: byte(i)}, KVRows: 1})
 	}
 	return out, f.call(ctx, "measure")
 }
 
-func (f *table) SweepTables(ctx context.Context) ([]store.TableSize, error) {
-	return []store.TableSize{{Table: "kv", Bytes: 1, Dead: 2}}, f.call(ctx, "tables")
+func (f *table) SweepTables(ctx context.Context) ([]kv.TableSize, error) {
+	return []kv.TableSize{{Table: "kv", Bytes: 1, Dead: 2}}, f.call(ctx, "tables")
 }
 
 func (f *table) called(name string) []time.Duration {
@@ -308,19 +308,19 @@ func TestRemainingKeysAreReportedWithoutDeletions(t *testing.T) {
 	f := newTable()
 	u := newMaintenance(t, usual(), f, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
 	f.expired, f.held = 7, 7
-	_, err := u.Once(t.Context(), store.Shards(0))
+	_, err := u.Once(t.Context(), sharding.From(0))
 	require.NoError(t, err)
 	got := values(t, reader)
 	require.Equal(t, []float64{0, 7, 7}, []float64{got["queen.kv.pruned"], got["queen.kv.expired_not_pruned"], got["queen.kv.expiry_lag"]})
 	f.held = 0
-	r, err := u.Once(t.Context(), store.Shards(0))
+	r, err := u.Once(t.Context(), sharding.From(0))
 	require.NoError(t, err)
 	require.Equal(t, 7, r.Expired.Deleted)
 	got = values(t, reader)
 	require.Equal(t, []float64{7, 0, 0}, []float64{got["queen.kv.pruned"], got["queen.kv.expired_not_pruned"], got["queen.kv.expiry_lag"]})
 	require.Equal(t, 0.0, got["queen.kv.expired_not_pruned_capped"])
 	f.expired, f.held = 8*usual().ExpireBatch, 8*usual().ExpireBatch
-	_, err = u.Once(t.Context(), store.Shards(0))
+	_, err = u.Once(t.Context(), sharding.From(0))
 	require.NoError(t, err)
 	require.Equal(t, 1.0, values(t, reader)["queen.kv.expired_not_pruned_capped"], "there may be more")
 }
@@ -332,7 +332,7 @@ func TestTenantGaugesAreLimited(t *testing.T) {
 		f := newTable()
 		f.tenants = tenants
 		u := newMaintenance(t, usual(), f, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
-		_, err := u.Once(t.Context(), store.Shards(0))
+		_, err := u.Once(t.Context(), sharding.From(0))
 		require.NoError(t, err)
 		n := 0
 		got := values(t, reader)
@@ -352,7 +352,7 @@ func TestGaugeShowsDisabledTask(t *testing.T) {
 	f := newTable()
 	f.fault["expire"] = errMissing
 	u := newMaintenance(t, usual(), f, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
-	_, err := u.Once(t.Context(), store.Shards(0))
+	_, err := u.Once(t.Context(), sharding.From(0))
 	require.ErrorIs(t, err, errMissing)
 	got := values(t, reader)
 	require.Equal(t, []float64{1, 0, 1}, []float64{
@@ -366,7 +366,7 @@ func TestMaintenanceOnRealDatabase(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
 	cfg := usual()
 	cfg.ExpireBatch = 10
-	u := newMaintenance(t, cfg, store.New(db), sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
+	u := newMaintenance(t, cfg, kv.Database{DB: db}, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
 	exec := func(sql string) {
 		require.NoError(t, db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, sql)
@@ -376,13 +376,13 @@ func TestMaintenanceOnRealDatabase(t *testing.T) {
 	exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at)
 		SELECT 'n', 'dead' || g, '1', g, now() - INTERVAL '1 minute' FROM generate_series(1, 95) g`)
 	exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'n', 'live' || g, '1', g FROM generate_series(1, 5) g`)
-	r, err := u.Once(t.Context(), store.Shards(17))
+	r, err := u.Once(t.Context(), sharding.From(17))
 	require.NoError(t, err)
 	require.Equal(t, []any{95, true, 0}, []any{r.Expired.Deleted, r.Expired.Done, r.Expired.Unpruned})
 	require.EqualValues(t, 5, r.Usage.Tenants[0].KVRows)
 
 	exec(`DELETE FROM queen.kv`)
-	r, err = u.Once(t.Context(), store.Shards(17))
+	r, err = u.Once(t.Context(), sharding.From(17))
 	require.NoError(t, err)
 	require.Zero(t, r.Usage.Tenants[0].KVRows, "a tenant that has emptied itself is named once more")
 	got := values(t, reader)

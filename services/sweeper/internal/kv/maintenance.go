@@ -24,7 +24,6 @@ import (
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 
@@ -55,11 +54,11 @@ type Idle struct {
 	Max   time.Duration
 }
 
-// Store is the part of the store that this package uses.
+// Store is Database, or the fake of a test.
 type Store interface {
-	KVExpire(ctx context.Context, shards []int16, rows int) (store.KVExpired, error)
-	KVMeasure(ctx context.Context, shards []int16, tenants int) (store.KVUsage, error)
-	SweepTables(ctx context.Context) ([]store.TableSize, error)
+	KVExpire(ctx context.Context, shards []int16, rows int) (KVExpired, error)
+	KVMeasure(ctx context.Context, shards []int16, tenants int) (KVUsage, error)
+	SweepTables(ctx context.Context) ([]TableSize, error)
 }
 
 // Deps are the dependencies of a Maintenance.
@@ -172,8 +171,8 @@ func (u *Maintenance) Wait() { u.stopped.Wait() }
 
 // Result is the result of Once.
 type Result struct {
-	Expired store.KVExpired // Deleted is the sum of all calls
-	Usage   store.KVUsage
+	Expired KVExpired // Deleted is the sum of all calls
+	Usage   KVUsage
 }
 
 // Once measures and prunes immediately, ignoring the schedules. It runs to completion or until ctx
@@ -224,14 +223,14 @@ func (u *Maintenance) shouldRun(ctx context.Context, p *task, now time.Time, she
 
 // expire prunes until no expired key is left or limit has passed; 0 means no limit. It stops after
 // a call that deletes less than a full batch or nothing, because any remaining keys are locked.
-func (u *Maintenance) expire(ctx context.Context, shards []int16, limit time.Duration) (out store.KVExpired, err error) {
+func (u *Maintenance) expire(ctx context.Context, shards []int16, limit time.Duration) (out KVExpired, err error) {
 	ctx, span := u.tracer.Start(ctx, "keys prune")
 	defer span.End()
 	began, sum := time.Now(), 0
 	for more := true; more; {
 		if out, err = u.db.KVExpire(ctx, shards, u.cfg.ExpireBatch); err != nil {
 			u.found = true // assume that there is work, since the result is unknown
-			return store.KVExpired{Deleted: sum}, u.failed(ctx, &u.prune, err)
+			return KVExpired{Deleted: sum}, u.failed(ctx, &u.prune, err)
 		}
 		u.metrics.expired(ctx, out)
 		u.phases.Rows(ctx, phases.Prune, out.Deleted)
@@ -259,7 +258,7 @@ func (u *Maintenance) run(ctx context.Context, shards []int16, rollup, prune boo
 }
 
 // measure records the usage of all tenants and the sizes of the tables.
-func (u *Maintenance) measure(ctx context.Context, shards []int16) (store.KVUsage, error) {
+func (u *Maintenance) measure(ctx context.Context, shards []int16) (KVUsage, error) {
 	ctx, span := u.tracer.Start(ctx, "keys rollup")
 	defer span.End()
 	began := time.Now()

@@ -9,7 +9,6 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/services/internal/meters"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (
@@ -27,10 +26,10 @@ type metrics struct {
 
 	// mu protects the results of the last rollup, below.
 	mu      sync.Mutex
-	tenants []store.KVTenantUsage
+	tenants []KVTenantUsage
 	known   int // number of tenants with keys or timers
 	sampled bool
-	tables  []store.TableSize
+	tables  []TableSize
 }
 
 func newMetrics(meter metric.Meter, tasks ...*task) *metrics {
@@ -39,7 +38,7 @@ func newMetrics(meter metric.Meter, tasks ...*task) *metrics {
 		pruned: meters.NewCounter(meter, "queen.kv.pruned", "", "Expired keys deleted.").FromZero(),
 		duration: meters.NewSeconds(meter, "queen.sweeper.upkeep.duration", "Duration of prunes and usage rollups.",
 			0.001, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 20, 60),
-		tables: []store.TableSize{{Table: "kv"}, {Table: "log_timers"}},
+		tables: []TableSize{{Table: "kv"}, {Table: "log_timers"}},
 	}
 	for _, t := range tasks {
 		t.done.Store(time.Now().UnixNano()) // count the age from startup, so that a task that never succeeds is visible
@@ -101,14 +100,14 @@ func (m *metrics) usageGauges(g *meters.Group) {
 	})
 }
 
-func (m *metrics) expired(ctx context.Context, e store.KVExpired) {
+func (m *metrics) expired(ctx context.Context, e KVExpired) {
 	m.pruned.Add(ctx, int64(e.Deleted))
 	m.unpruned.Store(int64(e.Unpruned))
 	m.capped.Store(e.Capped)
 	m.lag.Store(int64(e.Lag))
 }
 
-func (m *metrics) measured(u store.KVUsage) {
+func (m *metrics) measured(u KVUsage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.known = 0
@@ -121,7 +120,7 @@ func (m *metrics) measured(u store.KVUsage) {
 	m.tenants = append(m.tenants[:0], u.Tenants[:min(len(u.Tenants), TenantsMax)]...)
 }
 
-func (m *metrics) sized(sizes []store.TableSize) {
+func (m *metrics) sized(sizes []TableSize) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.tables = sizes

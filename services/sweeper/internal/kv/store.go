@@ -1,29 +1,17 @@
-package store
+package kv
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
-// SweepShards is the number of shards of the key and timer tables. It can never change.
-const SweepShards = 64
-
-// Shards returns all shard numbers, starting at first. Sweepers start at different shards so that
-// they do not contend for the same rows.
-func Shards(first int) []int16 {
-	shards := make([]int16, SweepShards)
-	for i := range shards {
-		shards[i] = int16(((first+i)%SweepShards + SweepShards) % SweepShards)
-	}
-	return shards
-}
+// Database makes the database calls of key maintenance. It is safe for concurrent use.
+type Database struct{ DB *pgdb.DB }
 
 // KVExpired is the result of one KVExpire call.
 type KVExpired struct {
@@ -36,7 +24,7 @@ type KVExpired struct {
 
 // KVExpire deletes up to rows expired keys, or 1000 if rows is not positive (kv_expire_step_v1). It
 // skips locked rows.
-func (s *Store) KVExpire(ctx context.Context, shards []int16, rows int) (KVExpired, error) {
+func (d Database) KVExpire(ctx context.Context, shards []int16, rows int) (KVExpired, error) {
 	var out struct {
 		Deleted        int   `json:"deleted"`
 		Done           bool  `json:"done"`
@@ -44,9 +32,9 @@ func (s *Store) KVExpire(ctx context.Context, shards []int16, rows int) (KVExpir
 		UnprunedCapped bool  `json:"unprunedCapped"`
 		LagMs          int64 `json:"lagMs"`
 	}
-	err := document(ctx, sqlcall.ForAll(s.db), "prune keys", &out, `SELECT queen.kv_expire_step_v1($1, NULL, $2)`, shards, rows)
+	err := sqlcall.ForAll(d.DB).Decode(ctx, "prune keys", &out, `SELECT queen.kv_expire_step_v1($1, NULL, $2)`, shards, rows)
 	return KVExpired{
-		Deleted: out.Deleted, Done: out.Done, Unpruned: out.Unpruned, Capped: out.UnprunedCapped, Lag: millis(out.LagMs),
+		Deleted: out.Deleted, Done: out.Done, Unpruned: out.Unpruned, Capped: out.UnprunedCapped, Lag: time.Duration(out.LagMs) * time.Millisecond,
 	}, err
 }
 
@@ -73,9 +61,9 @@ type KVTenantUsage struct {
 
 // KVMeasure measures and stores the usage of all tenants (kv_usage_step_v1). The result lists at
 // most tenants of them.
-func (s *Store) KVMeasure(ctx context.Context, shards []int16, tenants int) (KVUsage, error) {
+func (d Database) KVMeasure(ctx context.Context, shards []int16, tenants int) (KVUsage, error) {
 	var usage KVUsage
-	err := document(ctx, sqlcall.ForAll(s.db), "measure usage", &usage, `SELECT queen.kv_usage_step_v1($1, NULL, $2)`, shards, tenants)
+	err := sqlcall.ForAll(d.DB).Decode(ctx, "measure usage", &usage, `SELECT queen.kv_usage_step_v1($1, NULL, $2)`, shards, tenants)
 	return usage, err
 }
 
@@ -87,32 +75,10 @@ type TableSize struct {
 }
 
 // SweepTables returns the sizes of the key and timer tables, or none if the server withholds them.
-func (s *Store) SweepTables(ctx context.Context) (sizes []TableSize, err error) {
+func (d Database) SweepTables(ctx context.Context) ([]TableSize, error) {
 	const call = `SELECT t.name, t.bytes, t.dead FROM jsonb_to_recordset(queen.statistic_v1($q$
 		SELECT jsonb_agg(jsonb_build_object('name', u.relname, 'bytes', pg_total_relation_size(u.relid), 'dead', u.n_dead_tup))
 		FROM pg_catalog.pg_stat_user_tables AS u WHERE u.relid IN ('queen.kv'::REGCLASS, 'queen.log_timers'::REGCLASS)$q$
 	)) AS t (name TEXT, bytes BIGINT, dead BIGINT) ORDER BY t.name`
-	err = sqlcall.ForAll(s.db).Do(ctx, "size of the tables of keys and timers", func(ctx context.Context, conn *pgx.Conn) error {
-		rows, err := conn.Query(ctx, call)
-		if err != nil {
-			return err
-		}
-		sizes, err = pgx.CollectRows(rows, pgx.RowToStructByPos[TableSize])
-		return err
-	})
-	return sizes, err
+	return sqlcall.Rows[TableSize](ctx, sqlcall.ForAll(d.DB), "size of the tables of keys and timers", call)
 }
-
-// document runs a call that returns one JSON value and decodes it into dest.
-func document(ctx context.Context, caller sqlcall.Caller, name string, dest any, call string, args ...any) error {
-	text, err := caller.JSON(ctx, name, call, args...)
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(text, dest); err != nil {
-		return fmt.Errorf("%s: %w: %w", name, sqlcall.ErrUnreadable, err)
-	}
-	return nil
-}
-
-func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }

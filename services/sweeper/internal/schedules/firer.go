@@ -16,7 +16,6 @@ import (
 	"github.com/queenmq/queen/services/internal/cron"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/meters"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/telemetry"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -27,9 +26,9 @@ const (
 	stepBytes = 16 << 20
 )
 
-// Store is the part of the store that a Firer needs.
+// Store is Database, or the fake of a test.
 type Store interface {
-	FireSchedules(ctx context.Context, now time.Time, limit int, plan func([]store.DueSchedule) []store.ScheduleFire) error
+	FireSchedules(ctx context.Context, now time.Time, limit int, plan func([]DueSchedule) []ScheduleFire) error
 }
 
 // Deps are the dependencies of a Firer.
@@ -56,10 +55,10 @@ func New(deps Deps) *Firer {
 // and postponed. More may be due afterwards. It skips those that another sweeper holds.
 func (f *Firer) FireDue(ctx context.Context) (fired, postponed int, err error) {
 	var (
-		due   []store.DueSchedule
-		fires []store.ScheduleFire
+		due   []DueSchedule
+		fires []ScheduleFire
 	)
-	err = f.store.FireSchedules(ctx, time.Time{}, stepRows, func(locked []store.DueSchedule) []store.ScheduleFire {
+	err = f.store.FireSchedules(ctx, time.Time{}, stepRows, func(locked []DueSchedule) []ScheduleFire {
 		due, fires = locked, plan(locked)
 		return fires
 	})
@@ -78,7 +77,7 @@ func (f *Firer) FireDue(ctx context.Context) (fired, postponed int, err error) {
 	return fired, len(fires) - fired, nil
 }
 
-func (f *Firer) reportFailure(ctx context.Context, d *store.DueSchedule, reason string) {
+func (f *Firer) reportFailure(ctx context.Context, d *DueSchedule, reason string) {
 	if d.MissingKey != "" {
 		f.metrics.keyMissing.Add(1)
 	} else {
@@ -115,8 +114,8 @@ const (
 )
 
 // plan decides what becomes of the first due schedules whose payloads fit into a step.
-func plan(due []store.DueSchedule) []store.ScheduleFire {
-	fires := make([]store.ScheduleFire, 0, len(due))
+func plan(due []DueSchedule) []ScheduleFire {
+	fires := make([]ScheduleFire, 0, len(due))
 	known, size := instants{}, 0
 	for i := range due {
 		d := &due[i]
@@ -126,14 +125,14 @@ func plan(due []store.DueSchedule) []store.ScheduleFire {
 		}
 		if err != nil {
 			wait := min(max(d.Now.Sub(d.DueAt)/2, minRetry), maxRetry)
-			fires = append(fires, store.ScheduleFire{At: d.Now.Add(wait), Error: err.Error()})
+			fires = append(fires, ScheduleFire{At: d.Now.Add(wait), Error: err.Error()})
 			continue
 		}
 		if size += d.Bytes; size > stepBytes && i > 0 {
 			break
 		}
 		id := uuid.Must(uuid.NewV7()) // crypto/rand never fails
-		fires = append(fires, store.ScheduleFire{At: next, MessageID: id, TransactionID: transactionID(d.Key, d.DueAt)})
+		fires = append(fires, ScheduleFire{At: next, MessageID: id, TransactionID: transactionID(d.Key, d.DueAt)})
 	}
 	return fires
 }
@@ -143,7 +142,7 @@ func plan(due []store.DueSchedule) []store.ScheduleFire {
 type instants map[[2]string]time.Time
 
 // next returns a schedule's first instant after the database's time.
-func (known instants) next(d *store.DueSchedule) (time.Time, error) {
+func (known instants) next(d *DueSchedule) (time.Time, error) {
 	if d.EveryMs > 0 {
 		// Counting from the due instant keeps lateness from accumulating.
 		every := time.Duration(d.EveryMs) * time.Millisecond

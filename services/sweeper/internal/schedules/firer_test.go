@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
@@ -27,7 +28,6 @@ func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 type fixture struct {
 	*testing.T
 	db    *pgdb.DB
-	store *store.Store
 	firer *Firer
 	log   *logtest.Recorder
 	now   time.Time // zero for the real time
@@ -37,13 +37,13 @@ func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	db := pgtest.New(t)
 	log, recorder := logtest.NewRecorder()
-	f := &fixture{T: t, db: db, store: store.New(db), log: recorder}
+	f := &fixture{T: t, db: db, log: recorder}
 	f.firer = New(Deps{Store: f, Log: log, Meter: noop.NewMeterProvider().Meter("")})
 	return f
 }
 
-func (f *fixture) FireSchedules(ctx context.Context, _ time.Time, limit int, plan func([]store.DueSchedule) []store.ScheduleFire) error {
-	return f.store.FireSchedules(ctx, f.now, limit, plan)
+func (f *fixture) FireSchedules(ctx context.Context, _ time.Time, limit int, plan func([]DueSchedule) []ScheduleFire) error {
+	return Database{f.db}.FireSchedules(ctx, f.now, limit, plan)
 }
 
 // lines returns the one text column of a statement.
@@ -84,13 +84,20 @@ func (f *fixture) staged() []string {
 	return f.lines(`WITH s AS (DELETE FROM queen.log_staged RETURNING id, txn) SELECT substr(txn, length('schedule:') + 1) FROM s ORDER BY id`)
 }
 
-// put stores a schedule as a broker does, with a guess of the database's time that is always right.
-func (f *fixture) put(s store.Schedule) {
+// timing says when a schedule fires.
+type timing struct {
+	cron, zone string
+	everyMs    int64
+	paused     bool
+}
+
+// put stores a schedule as a broker does, which has computed the instant next from the time from. It returns the status.
+func (f *fixture) put(key string, s timing, from, next time.Time) (status string, now time.Time) {
 	f.Helper()
-	s.Queue, s.Partition, s.Payload, s.Next = "q", "p", []byte("1"), time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
-	put, err := f.store.PutSchedule(f.Context(), store.DefaultTenant(), s, true)
-	require.NoError(f, err)
-	require.NotNil(f, put.View, put.Status)
+	sqltest.On(f, f.db).One([]any{&status, &now}, `SELECT r_status, r_now FROM queen.log_schedule_put_v1(
+		$1, 'q', $2, 'p', NULLIF($3, ''), NULLIF($4, ''), NULLIF($5::BIGINT, 0), $6, '1', FALSE, NULL, NULL, $7, $8, TRUE)`,
+		store.DefaultTenant(), key, s.cron, s.zone, s.everyMs, s.paused, from, next)
+	return status, now
 }
 
 func TestAScheduleWaitsForAnEarlierOneOfItsPartition(t *testing.T) {
@@ -100,7 +107,7 @@ func TestAScheduleWaitsForAnEarlierOneOfItsPartition(t *testing.T) {
 		FROM unnest('{first,second,other}'::text[]) WITH ORDINALITY AS u (k, n)`)
 	f.lines(`UPDATE queen.log_schedules SET "partition" = 'other' WHERE schedule_key = 'other'`)
 	const now = "2030-01-01T00:01:00Z"
-	require.NoError(t, f.store.FireSchedules(t.Context(), time.Date(2030, 1, 1, 0, 1, 0, 0, time.UTC), 1, func(due []store.DueSchedule) []store.ScheduleFire {
+	require.NoError(t, Database{f.db}.FireSchedules(t.Context(), time.Date(2030, 1, 1, 0, 1, 0, 0, time.UTC), 1, func(due []DueSchedule) []ScheduleFire {
 		require.Equal(t, 1, f.fireAt(now), "while another sweeper holds the first")
 		return plan(due)
 	}))
@@ -154,20 +161,22 @@ func TestMissedInstantsBecomeOneMessageAndAnIntervalDoesNotDrift(t *testing.T) {
 func TestPutKeepsADueInstantOnlyWithTheSameTiming(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	same := store.Schedule{Cron: "@daily", Timezone: "UTC"}
-	for key, puts := range map[string][]store.Schedule{
-		"same": {same, same}, "zone": {{Cron: "@daily", Timezone: "Asia/Tokyo"}}, "interval": {{EveryMs: 3_600_000}},
-		"paused": {{Cron: "@daily", Timezone: "UTC", Paused: true}}, "resumed": {{Cron: "@daily", Timezone: "UTC", Paused: true}, same},
+	put := func(key string, s timing) {
+		status, _ := f.put(key, s, time.Time{}, time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)) // right at any time of the database
+		require.NotEqual(t, "stale", status)
+	}
+	same := timing{cron: "@daily", zone: "UTC"}
+	for key, puts := range map[string][]timing{
+		"same": {same, same}, "zone": {{cron: "@daily", zone: "Asia/Tokyo"}}, "interval": {{everyMs: 3_600_000}},
+		"paused": {{cron: "@daily", zone: "UTC", paused: true}}, "resumed": {{cron: "@daily", zone: "UTC", paused: true}, same},
 	} {
 		f.add(`SELECT $1::text, '@daily', 'UTC', NULL, '2020-01-01Z', '1'`, key)
 		for _, s := range puts {
-			s.Key = key
-			f.put(s)
+			put(key, s)
 		}
 	}
 	require.Equal(t, 1, f.fireAt(""))
-	same.Key = "same"
-	f.put(same)
+	put("same", same)
 	require.Zero(t, f.fireAt("2020-01-02T00:00:00Z"))
 	require.Equal(t, []string{"same:2020-01-01T00:00:00.000Z"}, f.staged())
 }
@@ -177,11 +186,9 @@ func TestPutRejectsAnInstantComputedFromAnotherClock(t *testing.T) {
 	f := newFixture(t)
 	for _, skew := range []time.Duration{-time.Hour, time.Hour} {
 		from := time.Now().Add(skew)
-		s := store.Schedule{Queue: "q", Key: "k", Cron: "* * * * *", Timezone: "UTC", Payload: []byte("1"), From: from, Next: from.Add(time.Minute)}
-		put, err := f.store.PutSchedule(t.Context(), store.DefaultTenant(), s, true)
-		require.NoError(t, err)
-		require.Equal(t, store.ScheduleStale, put.Status)
-		require.WithinDuration(t, time.Now(), put.Now, time.Minute)
+		status, now := f.put("k", timing{cron: "* * * * *", zone: "UTC"}, from, from.Add(time.Minute))
+		require.Equal(t, "stale", status)
+		require.WithinDuration(t, time.Now(), now, time.Minute)
 	}
 	require.Empty(t, f.lines(`SELECT schedule_key FROM queen.log_schedules`))
 }
@@ -213,9 +220,9 @@ func TestSweepersShareABacklogInBoundedSteps(t *testing.T) {
 
 func TestAStepIsBoundedInBytes(t *testing.T) {
 	t.Parallel()
-	sized := func(sizes ...int) (due []store.DueSchedule) {
+	sized := func(sizes ...int) (due []DueSchedule) {
 		for _, size := range sizes {
-			due = append(due, store.DueSchedule{EveryMs: 1000, Bytes: size})
+			due = append(due, DueSchedule{EveryMs: 1000, Bytes: size})
 		}
 		return due
 	}
@@ -250,10 +257,10 @@ func TestTheSwitchStopsFiringAndTheProbe(t *testing.T) {
 	f := newFixture(t)
 	f.add(`SELECT 'k', '@daily', 'UTC', NULL, '2020-01-01Z', '1'`)
 	const probe = `SELECT COALESCE(queen.iso_ms_v1(queen.log_schedules_next_v1()), 'none')`
-	require.NoError(t, f.store.SetFlags(t.Context(), map[store.Flag]bool{store.FlagTimersFire: false}))
+	require.NoError(t, store.New(f.db).SetFlags(t.Context(), map[store.Flag]bool{store.FlagTimersFire: false}))
 	require.Equal(t, []string{"none"}, f.lines(probe))
 	require.Zero(t, f.fireAt(""))
-	require.NoError(t, f.store.SetFlags(t.Context(), map[store.Flag]bool{store.FlagTimersFire: true}))
+	require.NoError(t, store.New(f.db).SetFlags(t.Context(), map[store.Flag]bool{store.FlagTimersFire: true}))
 	require.Equal(t, []string{"2020-01-01T00:00:00.000Z"}, f.lines(probe))
 	require.Equal(t, 1, f.fireAt(""))
 }

@@ -1,4 +1,4 @@
-package store
+package schedules
 
 import (
 	"context"
@@ -7,8 +7,12 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
+
+// Database makes the database calls of a Firer. It is safe for concurrent use.
+type Database struct{ DB *pgdb.DB }
 
 // DueSchedule is a schedule that FireSchedules has locked.
 type DueSchedule struct {
@@ -35,12 +39,12 @@ type ScheduleFire struct {
 // says, in one transaction (log_schedules_lock_due_v1, log_schedules_fire_v1). plan returns results
 // for a prefix of the schedules, and the rest stay due. It is not called if none is due, and may be
 // called again if the transaction is repeated. A zero now means the database's time.
-func (s *Store) FireSchedules(ctx context.Context, now time.Time, limit int, plan func(due []DueSchedule) []ScheduleFire) error {
+func (d Database) FireSchedules(ctx context.Context, now time.Time, limit int, plan func(due []DueSchedule) []ScheduleFire) error {
 	var at *time.Time
 	if !now.IsZero() {
 		at = &now
 	}
-	return sqlcall.ForAll(s.db).Do(ctx, "fire schedules", func(ctx context.Context, conn *pgx.Conn) error {
+	return sqlcall.ForAll(d.DB).Do(ctx, "fire schedules", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			rows, err := tx.Query(ctx, `SELECT r_now, r_tenant, r_queue, r_key, r_cron, r_timezone, r_every_ms, r_due_at, r_bytes, r_missing_key
 				FROM queen.log_schedules_lock_due_v1($1, $2)`, limit, at)
@@ -51,12 +55,12 @@ func (s *Store) FireSchedules(ctx context.Context, now time.Time, limit int, pla
 			if err != nil || len(due) == 0 {
 				return err
 			}
-			return s.settleSchedules(ctx, tx, due, plan(due))
+			return d.settleSchedules(ctx, tx, due, plan(due))
 		})
 	})
 }
 
-func (s *Store) settleSchedules(ctx context.Context, tx pgx.Tx, due []DueSchedule, fires []ScheduleFire) error {
+func (d Database) settleSchedules(ctx context.Context, tx pgx.Tx, due []DueSchedule, fires []ScheduleFire) error {
 	var (
 		tenants, ids             [][16]byte
 		queues, keys, errs, txns []string
@@ -67,7 +71,7 @@ func (s *Store) settleSchedules(ctx context.Context, tx pgx.Tx, due []DueSchedul
 		times, errs, ids, txns = append(times, f.At), append(errs, f.Error), append(ids, f.MessageID), append(txns, f.TransactionID)
 	}
 	var batch pgx.Batch
-	if key := s.db.Keys().Current(); key != nil {
+	if key := d.DB.Keys().Current(); key != nil {
 		var place int
 		var payload []byte
 		rows, _ := tx.Query(ctx, `SELECT * FROM queen.log_schedules_in_the_clear_v1($1, $2, $3)`, tenants, queues, keys) // ForEachRow returns the error

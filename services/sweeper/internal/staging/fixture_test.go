@@ -114,7 +114,7 @@ func (f *fixture) mover() *Mover {
 	require.NoError(f.t, config.Load(&cfg))
 	m, err := New(cfg, Deps{
 		Phases: phases.New(noop.Meter{}),
-		Store:  store.New(f.open()), Packer: packer, Keys: f.keys, FireDue: func(context.Context) (int, int, error) { return 0, 0, nil },
+		DB:     f.open(), Packer: packer, Keys: f.keys, FireDue: func(context.Context) (int, int, error) { return 0, 0, nil },
 		Announce: func(_ uuid.UUID, _, _ string, count int) { f.announced.Add(int64(count)) },
 		Log:      logtest.New(f.t), Meter: noop.Meter{},
 	})

@@ -7,8 +7,8 @@ import (
 
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
 
 const (
@@ -77,7 +77,7 @@ func (o *outcome) by(at time.Time) {
 func (m *Mover) pass(ctx context.Context, r *Report) outcome {
 	began := time.Now()
 	m.metrics.probes.Add(ctx, 1)
-	work, err := m.Store.StagedProbe(ctx)
+	work, err := m.db.StagedProbe(ctx)
 	if err != nil {
 		return outcome{err: err, aborted: true}
 	}
@@ -97,7 +97,7 @@ func (m *Mover) pass(ctx context.Context, r *Report) outcome {
 
 	ready := work.Shards
 	if scheduled+promoted > 0 {
-		ready = store.Shards(0)
+		ready = sharding.From(0)
 	}
 	before := r.settled()
 	more, err := m.moveBatches(ctx, ready, r)
@@ -146,7 +146,7 @@ func (o *outcome) step(ctx context.Context, now time.Time, in *time.Duration, b 
 }
 
 func (m *Mover) promote(ctx context.Context) (int, error) {
-	n, err := m.Store.StagedPromote(ctx, m.limit)
+	n, err := m.db.StagedPromote(ctx, m.limit)
 	if sqlcall.Locked(err) { // another sweeper is promoting the same rows
 		return 0, nil
 	}

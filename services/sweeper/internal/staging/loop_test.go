@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // pause runs a pass, and returns bounds for the time from its start to the next one.
@@ -86,12 +84,12 @@ func TestDueWorkWithoutProgressIsTriedWithBackoff(t *testing.T) {
 func TestAPostponementLastsUntilAReadHasPassedIt(t *testing.T) {
 	t.Parallel()
 	var s shards
-	ready, postponed := []int16{7}, store.StagedSkip{Queue: "q", Partition: "p"}
+	ready, postponed := []int16{7}, StagedSkip{Queue: "q", Partition: "p"}
 	s.postpone(7, postponed)
-	s.finish(ready, []store.StagedRow{{StagedRef: store.StagedRef{Shard: 7}}}, true, 0)
+	s.finish(ready, []StagedRow{{StagedRef: StagedRef{Shard: 7}}}, true, 0)
 	read, skip := s.plan(ready, time.Now().Add(time.Hour))
 	require.Equal(t, ready, read)
-	require.Equal(t, []store.StagedSkip{postponed}, skip)
+	require.Equal(t, []StagedSkip{postponed}, skip)
 
 	before := time.Now()
 	s.finish(ready, nil, false, 50*time.Millisecond)

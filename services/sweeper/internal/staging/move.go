@@ -29,7 +29,7 @@ const (
 type move struct {
 	*Mover
 	read     []int16 // its shards, which no concurrent move has
-	rows     []store.StagedRow
+	rows     []StagedRow
 	cut      bool // more rows may follow
 	sparse   bool // it read too many partitions, and nearly all had a single row
 	readAt   time.Time
@@ -71,9 +71,9 @@ func (m *Mover) moveBatches(ctx context.Context, ready []int16, r *Report) (more
 	return more, err
 }
 
-func (v *move) readAndRun(ctx context.Context, skip []store.StagedSkip, limit store.StagedLimit) (err error) {
+func (v *move) readAndRun(ctx context.Context, skip []StagedSkip, limit StagedLimit) (err error) {
 	began := time.Now()
-	if v.rows, v.cut, err = v.Store.StagedRead(ctx, v.read, skip, limit); err != nil {
+	if v.rows, v.cut, err = v.db.StagedRead(ctx, v.read, skip, limit); err != nil {
 		return err
 	}
 	v.readAt, v.readTook = time.Now(), time.Since(began)
@@ -121,11 +121,11 @@ func (v *move) withKeys(parts []*part) []*part {
 		if !p.queue.Writable {
 			if k := (shardQueue{p.queueKey(), p.shard}); !postponed[k] {
 				postponed[k] = true
-				v.shards.postpone(p.shard, store.StagedSkip{Tenant: p.Tenant, Queue: p.Queue, WholeQueue: true})
+				v.shards.postpone(p.shard, StagedSkip{Tenant: p.Tenant, Queue: p.Queue, WholeQueue: true})
 			}
 			return true
 		}
-		i := slices.IndexFunc(p.rows, func(r *store.StagedRow) bool {
+		i := slices.IndexFunc(p.rows, func(r *StagedRow) bool {
 			return r.KeyID != "" && (!v.Keys.Has(r.KeyID) || v.Keys.Current() == nil)
 		})
 		if i == 0 {
@@ -203,14 +203,14 @@ func (v *move) call(ctx context.Context, parts []*part, wait bool) ([]store.Push
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	segs, refs := make([]store.PushSegment, len(parts)), make([][]store.StagedRef, len(parts))
+	segs, refs := make([]store.PushSegment, len(parts)), make([][]StagedRef, len(parts))
 	for i, p := range parts {
-		segs[i], refs[i] = p.segment, make([]store.StagedRef, p.take)
+		segs[i], refs[i] = p.segment, make([]StagedRef, p.take)
 		for j, r := range p.rows[:p.take] {
 			refs[i][j] = r.StagedRef
 		}
 	}
-	results, err := v.Store.StagedMove(context.WithoutCancel(ctx), segs, refs, wait)
+	results, err := v.db.StagedMove(context.WithoutCancel(ctx), segs, refs, wait)
 	if sqlcall.Ambiguous(err) { // a needless hint costs consumers one poll at worst
 		for _, p := range parts {
 			v.announce(p)
@@ -228,7 +228,7 @@ func (v *move) announce(p *part) {
 // settle applies the result of a part's segment.
 func (v *move) settle(ctx context.Context, p *part, result store.PushVerdict) {
 	switch result.Status {
-	case store.PushStale:
+	case PushStale:
 		v.postpone(p)
 	case store.PushDuplicate:
 		if p.known == nil {
@@ -283,7 +283,7 @@ func (v *move) storeAlone(ctx context.Context, p *part) error {
 				case store.PushBusy:
 					v.postpone(p)
 					return nil
-				case store.PushStale:
+				case PushStale:
 					return nil
 				}
 				continue
@@ -330,7 +330,7 @@ func (v *move) deadLetter(ctx context.Context, p *part, cause error) (bool, erro
 	if key := v.key(p, r); key != nil && keyID == "" {
 		payload, keyID = key.Seal(nil, payload), key.ID()
 	}
-	stored, err := v.Store.StagedDeadLetter(ctx, r.StagedRef, payload, keyID, cause.Error())
+	stored, err := v.db.StagedDeadLetter(ctx, r.StagedRef, payload, keyID, cause.Error())
 	if err != nil || !stored {
 		return false, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/internal/envelope"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
 
 // numbers returns the numbers from 1 to n, separated by blanks.
@@ -80,7 +81,7 @@ func TestAnOldReadStoresNothing(t *testing.T) {
 	f := setup(t)
 	frozen := f.mover()
 	f.exec(`SELECT queen.send('q', to_jsonb(g)) FROM generate_series(1, 3) AS g`)
-	rows, _, err := frozen.Store.StagedRead(t.Context(), store.Shards(0), nil, frozen.limit)
+	rows, _, err := frozen.db.StagedRead(t.Context(), sharding.From(0), nil, frozen.limit)
 	require.NoError(t, err)
 	require.Equal(t, Report{Moved: 3}, f.once(f.mover()))
 	f.exec(`TRUNCATE queen.log_staged`)
@@ -160,7 +161,7 @@ func TestTheWindowIsNotScannedUnderTheLock(t *testing.T) {
 	f.exec(`SELECT queen.send('q', '1', transaction_id => 'next'), queen.send('q', '1', 'without ids')`)
 	for _, window := range []int{3600, 7200} {
 		f.configure("q", fmt.Sprint("dedup_window_seconds = ", window))
-		rows, _, err := m.Store.StagedRead(t.Context(), store.Shards(0), nil, m.limit)
+		rows, _, err := m.db.StagedRead(t.Context(), sharding.From(0), nil, m.limit)
 		require.NoError(t, err)
 		parts := group(rows)
 		require.NoError(t, m.describe(t.Context(), parts))
@@ -175,17 +176,17 @@ func TestTheWindowIsNotScannedUnderTheLock(t *testing.T) {
 
 func TestABatchIsBoundedInRowsAndBytes(t *testing.T) {
 	f := setup(t)
-	s := store.New(f.db)
+	s := Database{f.db}
 	f.exec(`SELECT queen.send('q', to_jsonb(repeat('x', 98)), deliver_at => now() + INTERVAL '1 hour') FROM generate_series(1, 12)`)
 	f.exec(`UPDATE queen.log_staged_delayed SET deliver_at = now()`)
 	cases := []struct{ rows, bytes, want int }{{3, 1000, 3}, {9, 200, 2}, {9, 201, 3}, {9, 1, 1}}
 	for _, c := range cases {
-		n, err := s.StagedPromote(t.Context(), store.StagedLimit{Rows: c.rows, Bytes: c.bytes})
+		n, err := s.StagedPromote(t.Context(), StagedLimit{Rows: c.rows, Bytes: c.bytes})
 		require.NoError(t, err)
 		require.Equal(t, c.want, n, c)
 	}
 	for _, c := range append(cases, struct{ rows, bytes, want int }{10, 901, 9}) {
-		rows, cut, err := s.StagedRead(t.Context(), store.Shards(0), nil, store.StagedLimit{Rows: c.rows, Bytes: c.bytes})
+		rows, cut, err := s.StagedRead(t.Context(), sharding.From(0), nil, StagedLimit{Rows: c.rows, Bytes: c.bytes})
 		require.NoError(t, err)
 		require.Len(t, rows, c.want, c)
 		require.Equal(t, c.want < 9, cut, c)

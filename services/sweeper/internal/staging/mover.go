@@ -16,9 +16,11 @@ import (
 	"github.com/queenmq/queen/services/internal/envelope"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
 
 const (
@@ -39,9 +41,9 @@ type Config struct {
 
 // Deps are the dependencies of a Mover.
 type Deps struct {
-	Store  *store.Store
+	DB     *pgdb.DB
 	Packer *segment.Packer
-	Keys   *envelope.Keyring // those that the sessions of Store declare; may be nil
+	Keys   *envelope.Keyring // those that the sessions of DB declare; may be nil
 	// FireDue stages the messages of some due schedules and returns their number, and that of the
 	// schedules that it postponed.
 	FireDue func(ctx context.Context) (fired, postponed int, err error)
@@ -58,8 +60,9 @@ type Deps struct {
 // concurrent use.
 type Mover struct {
 	Deps
+	db         Database
 	poll       time.Duration // busyPoll, except in tests
-	limit      store.StagedLimit
+	limit      StagedLimit
 	watermarks *dedup.Cache
 	metrics    *metrics
 	shards     shards
@@ -78,12 +81,12 @@ type Mover struct {
 // New returns a Mover. It does not connect to the database.
 func New(cfg Config, deps Deps) (*Mover, error) {
 	m := &Mover{
-		Deps: deps, poll: busyPoll, metrics: newMetrics(deps.Meter), limit: store.StagedLimit{Rows: BatchRows, Bytes: BatchBytes}, windows: map[queueKey]int{},
+		Deps: deps, db: Database{deps.DB}, poll: busyPoll, metrics: newMetrics(deps.Meter), limit: StagedLimit{Rows: BatchRows, Bytes: BatchBytes}, windows: map[queueKey]int{},
 		failureLog: logging.Quiet{Every: logInterval}, deadLetterLog: logging.Quiet{Every: logInterval},
 	}
-	m.shards.next = int16(rand.IntN(store.SweepShards))
+	m.shards.next = int16(rand.IntN(sharding.Count))
 	var err error
-	m.watermarks, err = dedup.New(dedup.Config{Bytes: int64(cfg.DedupCacheMB) << 20}, dedup.Deps{Store: deps.Store, Meter: deps.Meter, Logger: deps.Log})
+	m.watermarks, err = dedup.New(dedup.Config{Bytes: int64(cfg.DedupCacheMB) << 20}, dedup.Deps{Store: store.New(deps.DB), Meter: deps.Meter, Logger: deps.Log})
 	return m, err
 }
 

@@ -35,20 +35,20 @@ type queueKey struct {
 type part struct {
 	dedup.Partition
 	shard int16
-	queue store.StagedQueue
-	rows  []*store.StagedRow // those that are still staged, in order
-	take  int                // how many of them the next segment is made from
-	known map[string]bool    // transaction ids that SQL has found in the dedup window
+	queue StagedQueue
+	rows  []*StagedRow    // those that are still staged, in order
+	take  int             // how many of them the next segment is made from
+	known map[string]bool // transaction ids that SQL has found in the dedup window
 
 	// pack sets these fields.
 	segment  store.PushSegment
-	messages []*store.StagedRow // the rows of the segment, without duplicates
+	messages []*StagedRow // the rows of the segment, without duplicates
 }
 
 func (p *part) queueKey() queueKey { return queueKey{p.Tenant, p.Queue} }
 
-func (p *part) skip() store.StagedSkip {
-	return store.StagedSkip{Tenant: p.Tenant, Queue: p.Queue, Partition: p.Partition.Partition}
+func (p *part) skip() StagedSkip {
+	return StagedSkip{Tenant: p.Tenant, Queue: p.Queue, Partition: p.Partition.Partition}
 }
 
 func (p *part) logAttrs() []slog.Attr {
@@ -58,7 +58,7 @@ func (p *part) logAttrs() []slog.Attr {
 }
 
 // group divides rows by partition. The parts of a queue are adjacent.
-func group(rows []store.StagedRow) (parts []*part) {
+func group(rows []StagedRow) (parts []*part) {
 	byName := map[dedup.Partition]*part{}
 	for i := range rows {
 		r := &rows[i]
@@ -89,7 +89,7 @@ func (m *Mover) describe(ctx context.Context, parts []*part) error {
 		}
 		at[i] = len(names) - 1
 	}
-	queues, err := m.Store.StagedQueues(ctx, tenants, names)
+	queues, err := m.db.StagedQueues(ctx, tenants, names)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (m *Mover) describe(ctx context.Context, parts []*part) error {
 
 // key returns the key that a row's message or dead letter is encrypted with, or nil. A row that was
 // staged encrypted stays so, even if its queue was deleted or changed since.
-func (m *Mover) key(p *part, r *store.StagedRow) *envelope.Key {
+func (m *Mover) key(p *part, r *StagedRow) *envelope.Key {
 	if p.queue.Encrypts || r.KeyID != "" {
 		return m.Keys.Current()
 	}
@@ -109,7 +109,7 @@ func (m *Mover) key(p *part, r *store.StagedRow) *envelope.Key {
 }
 
 // payload returns a row's payload, decrypted if necessary.
-func (m *Mover) payload(r *store.StagedRow) ([]byte, error) {
+func (m *Mover) payload(r *StagedRow) ([]byte, error) {
 	if r.KeyID == "" {
 		return r.Payload, nil
 	}
@@ -121,7 +121,7 @@ func (m *Mover) payload(r *store.StagedRow) ([]byte, error) {
 }
 
 // transactionID returns the id that the sender gave, or else the message id.
-func transactionID(r *store.StagedRow) string {
+func transactionID(r *StagedRow) string {
 	if r.Txn == "" {
 		return r.MessageID.String()
 	}
@@ -129,7 +129,7 @@ func transactionID(r *store.StagedRow) string {
 }
 
 // frame returns the message of a row.
-func (m *Mover) frame(r *store.StagedRow) (f segment.Frame, err error) {
+func (m *Mover) frame(r *StagedRow) (f segment.Frame, err error) {
 	f = segment.Frame{MessageID: r.MessageID, TransactionID: transactionID(r), ProducerSub: r.ProducerSub}
 	if f.Payload, err = m.payload(r); err != nil {
 		return f, err

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/services/internal/lifecycle"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
 
 const (
@@ -32,7 +32,7 @@ func (b *backoff) fail(now time.Time) {
 
 // shard is this sweeper's state of one shard.
 type shard struct {
-	postponed map[store.StagedSkip]backoff
+	postponed map[StagedSkip]backoff
 	// blocked is set while no read has got past the postponed rows. Until then none is read again, or a
 	// sweeper with much other work would find the same rows at every visit.
 	blocked   bool
@@ -42,13 +42,13 @@ type shard struct {
 // shards chooses what the next read covers. Calls of postpone and moved for different shards may be
 // concurrent.
 type shards struct {
-	each [store.SweepShards]shard
+	each [sharding.Count]shard
 	next int16 // where the next read starts
 }
 
 // plan returns those of the ready shards that may be read now, in turn, and the partitions to leave out.
-func (s *shards) plan(ready []int16, now time.Time) (read []int16, skip []store.StagedSkip) {
-	for _, n := range store.Shards(int(s.next)) {
+func (s *shards) plan(ready []int16, now time.Time) (read []int16, skip []StagedSkip) {
+	for _, n := range sharding.From(int(s.next)) {
 		h := &s.each[n]
 		if !slices.Contains(ready, n) {
 			*h = shard{}
@@ -58,7 +58,7 @@ func (s *shards) plan(ready []int16, now time.Time) (read []int16, skip []store.
 			continue
 		}
 		read = append(read, n)
-		maps.DeleteFunc(h.postponed, func(k store.StagedSkip, b backoff) bool {
+		maps.DeleteFunc(h.postponed, func(k StagedSkip, b backoff) bool {
 			if h.blocked || now.Before(b.until) {
 				skip = append(skip, k)
 				return false
@@ -70,10 +70,10 @@ func (s *shards) plan(ready []int16, now time.Time) (read []int16, skip []store.
 }
 
 // postpone leaves a partition or a queue out of the next reads.
-func (s *shards) postpone(n int16, k store.StagedSkip) {
+func (s *shards) postpone(n int16, k StagedSkip) {
 	h := &s.each[n]
 	if h.postponed == nil {
-		h.postponed = map[store.StagedSkip]backoff{}
+		h.postponed = map[StagedSkip]backoff{}
 	}
 	b := h.postponed[k]
 	b.fail(time.Now())
@@ -81,18 +81,18 @@ func (s *shards) postpone(n int16, k store.StagedSkip) {
 }
 
 // moved records that rows of a partition have left the shard.
-func (s *shards) moved(n int16, k store.StagedSkip) {
+func (s *shards) moved(n int16, k StagedSkip) {
 	delete(s.each[n].postponed, k)
 	s.each[n].blocked = false
 }
 
 // finish records a read of the given shards, after its rows have been dealt with.
-func (s *shards) finish(read []int16, rows []store.StagedRow, cut bool, took time.Duration) {
+func (s *shards) finish(read []int16, rows []StagedRow, cut bool, took time.Duration) {
 	if cut {
 		// A queue's share may have ended in the first shard, so the next read starts right after that.
-		read, s.next = read[:slices.Index(read, rows[len(rows)-1].Shard)], (rows[0].Shard+1)%store.SweepShards
+		read, s.next = read[:slices.Index(read, rows[len(rows)-1].Shard)], (rows[0].Shard+1)%sharding.Count
 	}
-	var returned [store.SweepShards]bool
+	var returned [sharding.Count]bool
 	for i := range rows {
 		returned[rows[i].Shard] = true
 	}

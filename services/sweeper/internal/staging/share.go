@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // BatchPartitions bounds the partitions of one move. A partition costs far more than a row, so this
@@ -19,13 +17,13 @@ const BatchPartitions = 1000
 const shortReads = 8
 
 // nextLimit returns the limit for the reads of the next pass.
-func (m *Mover) nextLimit() store.StagedLimit {
+func (m *Mover) nextLimit() StagedLimit {
 	if !m.backlog || m.short == 0 {
 		m.short = 0
 		return m.limit
 	}
 	m.short--
-	return store.StagedLimit{Rows: min(m.limit.Rows, BatchPartitions), Bytes: m.limit.Bytes}
+	return StagedLimit{Rows: min(m.limit.Rows, BatchPartitions), Bytes: m.limit.Bytes}
 }
 
 // share returns at most limit of the parts, divided equally among the tenants and among the queues of

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
 
 const otherTenant = "00000000-0000-0000-0000-000000000002"
@@ -33,7 +34,7 @@ func TestABulkDelaysNoOtherQueueOrTenant(t *testing.T) {
 			t.Run(name+" in "+delay, func(t *testing.T) {
 				f := setup(t)
 				m := f.mover()
-				m.limit = store.StagedLimit{Rows: 40, Bytes: 2000}
+				m.limit = StagedLimit{Rows: 40, Bytes: 2000}
 				// The small queue waits behind the bulk in one shard.
 				m.shards.next = value[int16](f, `SELECT queen.log_staged_shard_v1('bulk', 'p')`)
 				behind := value[string](f, `SELECT g::TEXT FROM generate_series(1, 5000) AS g
@@ -100,10 +101,10 @@ func TestTheSharesAreFoundWithoutReadingTheBulk(t *testing.T) {
 
 func TestThePartitionsOfAMoveAreShared(t *testing.T) {
 	t.Parallel()
-	var rows []store.StagedRow
+	var rows []StagedRow
 	for queue, n := range map[string]int{"a": 50, "b": 50, "foreign": 60, "small": 2} {
 		for i := range n {
-			rows = append(rows, store.StagedRow{Tenant: uuid.UUID{byte(len(queue))}, Queue: queue, Partition: fmt.Sprint(i)})
+			rows = append(rows, StagedRow{Tenant: uuid.UUID{byte(len(queue))}, Queue: queue, Partition: fmt.Sprint(i)})
 		}
 	}
 	require.Len(t, share(group(rows), 162), 162)
@@ -133,7 +134,7 @@ func TestADeletionDiscardsOnlyWhatWasCommittedBeforeIt(t *testing.T) {
 	f.configure("q", `name = name`)
 	commitLate := f.begin(`SAVEPOINT s; SELECT queen.send('q', '"late"')`)
 	f.exec(`SELECT queen.send('q', '"old"', 'read'), queen.send('other', '1')`)
-	read, _, err := m.Store.StagedRead(t.Context(), store.Shards(0), nil, m.limit)
+	read, _, err := m.db.StagedRead(t.Context(), sharding.From(0), nil, m.limit)
 	require.NoError(t, err)
 	f.exec(`SELECT queen.send('q', '"old"'), queen.send('q', '"old"', 'p', 't' || n, NULL, now() + INTERVAL '1 hour') FROM generate_series(1, 5100) AS n`)
 	unlock := f.begin(`SELECT FROM queen.log_staged WHERE partition = 'read' FOR UPDATE`)

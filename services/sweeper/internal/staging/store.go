@@ -1,16 +1,19 @@
-package store
+package staging
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
+
+// Database makes the database calls of a Mover. It is safe for concurrent use.
+type Database struct{ DB *pgdb.DB }
 
 // StagedWork describes what waits for a sweeper outside the log.
 type StagedWork struct {
@@ -21,15 +24,15 @@ type StagedWork struct {
 }
 
 // StagedProbe looks for staged rows and due schedules (log_staged_probe_v1).
-func (s *Store) StagedProbe(ctx context.Context) (w StagedWork, err error) {
+func (d Database) StagedProbe(ctx context.Context) (w StagedWork, err error) {
 	var delayed, schedule *int64
-	err = sqlcall.ForAll(s.db).Row(ctx, "probe staged messages", `SELECT r_shards, r_delayed_ms, r_schedule_ms FROM queen.log_staged_probe_v1()`, nil,
+	err = sqlcall.ForAll(d.DB).Row(ctx, "probe staged messages", `SELECT r_shards, r_delayed_ms, r_schedule_ms FROM queen.log_staged_probe_v1()`, nil,
 		&w.Shards, &delayed, &schedule)
 	if delayed != nil {
-		w.Delayed = new(millis(*delayed))
+		w.Delayed = new(time.Duration(*delayed) * time.Millisecond)
 	}
 	if schedule != nil {
-		w.Schedule = new(millis(*schedule))
+		w.Schedule = new(time.Duration(*schedule) * time.Millisecond)
 	}
 	return w, err
 }
@@ -69,7 +72,7 @@ type StagedLimit struct{ Rows, Bytes int }
 // StagedRead returns the first rows of partitions in the shards, shard after shard and in order within
 // each (log_staged_read_v2). It takes no locks. If cut is true, the rows reached the limit, which was
 // then shared among tenants and queues, and more may be waiting.
-func (s *Store) StagedRead(ctx context.Context, shards []int16, skip []StagedSkip, limit StagedLimit) (staged []StagedRow, cut bool, err error) {
+func (d Database) StagedRead(ctx context.Context, shards []int16, skip []StagedSkip, limit StagedLimit) (staged []StagedRow, cut bool, err error) {
 	const call = `SELECT r_shard, r_id, r_place, r_tenant, r_queue, r_partition, r_message_id, COALESCE(r_txn, ''), r_payload, r_headers,
 		COALESCE(r_producer_sub, ''), COALESCE(r_key_id, ''), now() - r_created, r_size, r_report_duplicate
 		FROM queen.log_staged_read_v2($1, $2, $3, $4, $5, $6)`
@@ -80,7 +83,7 @@ func (s *Store) StagedRead(ctx context.Context, shards []int16, skip []StagedSki
 		tenants, queues = append(tenants, k.Tenant), append(queues, k.Queue)
 		partitions = append(partitions, pgtype.Text{String: k.Partition, Valid: !k.WholeQueue})
 	}
-	err = sqlcall.ForAll(s.db).Do(ctx, "read staged messages", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.ForAll(d.DB).Do(ctx, "read staged messages", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, call, shards, limit.Rows, limit.Bytes, tenants, queues, partitions)
 		if err != nil {
 			return err
@@ -112,34 +115,7 @@ type StagedQueue struct {
 
 // StagedQueues describes the queues with the given tenants and names, in that order
 // (log_staged_queues_v1).
-func (s *Store) StagedQueues(ctx context.Context, tenants []uuid.UUID, names []string) (queues []StagedQueue, err error) {
+func (d Database) StagedQueues(ctx context.Context, tenants []uuid.UUID, names []string) ([]StagedQueue, error) {
 	const call = `SELECT r_window IS NOT NULL, COALESCE(r_window, 0), r_encrypts, r_writable FROM queen.log_staged_queues_v1($1, $2)`
-	err = sqlcall.ForAll(s.db).Do(ctx, "read the queues of staged messages", func(ctx context.Context, conn *pgx.Conn) error {
-		rows, err := conn.Query(ctx, call, tenants, names)
-		if err != nil {
-			return err
-		}
-		queues, err = pgx.CollectRows(rows, pgx.RowToStructByPos[StagedQueue])
-		return err
-	})
-	return queues, err
-}
-
-// The limits of reading the staging backlog.
-const (
-	StagingRowsCounted  = 100_000 // of each staging table
-	StagingQueuesListed = 1000
-)
-
-// StagingMetrics describes the work that waits for a sweeper, over all tenants.
-type StagingMetrics struct {
-	Messages            int64   // that are due; at most StagingRowsCounted
-	OldestSeconds       float64 // since the oldest of them became due
-	ScheduleLateSeconds float64 // of the most overdue schedule
-}
-
-// StagingBacklog returns a tenant's staged messages, in total and by queue (staging_backlog_v1).
-func (s *Store) StagingBacklog(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error) {
-	return sqlcall.Within(s.db, scope).JSON(ctx, "read the staging backlog", `SELECT queen.staging_backlog_v1($1, $2, $3)`,
-		scope.Tenant, StagingRowsCounted, StagingQueuesListed)
+	return sqlcall.Rows[StagedQueue](ctx, sqlcall.ForAll(d.DB), "read the queues of staged messages", call, tenants, names)
 }

@@ -6,22 +6,19 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/sweeper/internal/kv"
 )
 
-// database is the part of the store that the sweeper uses.
+// database is Database, or the fake of a test.
 type database interface {
-	TimersDue(ctx context.Context, shards []int16, limit int) (store.TimersDue, error)
-	TimersClaim(ctx context.Context, c store.TimerClaim) ([]store.ClaimedTimer, error)
-	TimersFire(ctx context.Context, segs []store.FireSegment) ([]store.FireVerdict, error)
-	TimersFail(ctx context.Context, timers []store.HeldTimer, f store.TimerFailure) (store.TimersFailed, error)
-	TimersDeadLetter(ctx context.Context, deadLetters []store.TimerLetter, minAttempts int) (archived, skipped int, err error)
+	TimersDue(ctx context.Context, shards []int16, limit int) (TimersDue, error)
+	TimersClaim(ctx context.Context, c TimerClaim) ([]ClaimedTimer, error)
+	TimersFire(ctx context.Context, segs []FireSegment) ([]FireResult, error)
+	TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailure) (TimersFailed, error)
+	TimerDeadLetter(ctx context.Context, l TimerLetter, minAttempts int) (bool, error)
 	TimersResume(ctx context.Context, within time.Duration) error
 	OthersAtWork(ctx context.Context) (bool, error)
-	KVSwitches(ctx context.Context) (store.KVSwitches, error)
-	KVExpire(ctx context.Context, shards []int16, rows int) (store.KVExpired, error)
-	KVMeasure(ctx context.Context, shards []int16, tenants int) (store.KVUsage, error)
-	SweepTables(ctx context.Context) ([]store.TableSize, error)
+	FireEnabled(ctx context.Context) (bool, error)
 }
 
 // extraSlots is the number of calls that may run in addition to the fires: one to probe, claim or
@@ -33,11 +30,12 @@ const extraSlots = 2
 // wait for each other.
 type admission struct {
 	db    database
+	keys  kv.Store
 	slots *semaphore.Weighted
 }
 
-func newAdmission(db database, fires int) *admission {
-	return &admission{db: db, slots: semaphore.NewWeighted(int64(fires + extraSlots))}
+func newAdmission(db database, keys kv.Store, fires int) *admission {
+	return &admission{db: db, keys: keys, slots: semaphore.NewWeighted(int64(fires + extraSlots))}
 }
 
 func admitted[T any](ctx context.Context, a *admission, call func() (T, error)) (T, error) {
@@ -49,28 +47,24 @@ func admitted[T any](ctx context.Context, a *admission, call func() (T, error)) 
 	return call()
 }
 
-func (a *admission) TimersDue(ctx context.Context, shards []int16, limit int) (store.TimersDue, error) {
-	return admitted(ctx, a, func() (store.TimersDue, error) { return a.db.TimersDue(ctx, shards, limit) })
+func (a *admission) TimersDue(ctx context.Context, shards []int16, limit int) (TimersDue, error) {
+	return admitted(ctx, a, func() (TimersDue, error) { return a.db.TimersDue(ctx, shards, limit) })
 }
 
-func (a *admission) TimersClaim(ctx context.Context, c store.TimerClaim) ([]store.ClaimedTimer, error) {
-	return admitted(ctx, a, func() ([]store.ClaimedTimer, error) { return a.db.TimersClaim(ctx, c) })
+func (a *admission) TimersClaim(ctx context.Context, c TimerClaim) ([]ClaimedTimer, error) {
+	return admitted(ctx, a, func() ([]ClaimedTimer, error) { return a.db.TimersClaim(ctx, c) })
 }
 
-func (a *admission) TimersFire(ctx context.Context, segs []store.FireSegment) ([]store.FireVerdict, error) {
-	return admitted(ctx, a, func() ([]store.FireVerdict, error) { return a.db.TimersFire(ctx, segs) })
+func (a *admission) TimersFire(ctx context.Context, segs []FireSegment) ([]FireResult, error) {
+	return admitted(ctx, a, func() ([]FireResult, error) { return a.db.TimersFire(ctx, segs) })
 }
 
-func (a *admission) TimersFail(ctx context.Context, timers []store.HeldTimer, f store.TimerFailure) (store.TimersFailed, error) {
-	return admitted(ctx, a, func() (store.TimersFailed, error) { return a.db.TimersFail(ctx, timers, f) })
+func (a *admission) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailure) (TimersFailed, error) {
+	return admitted(ctx, a, func() (TimersFailed, error) { return a.db.TimersFail(ctx, timers, f) })
 }
 
-func (a *admission) TimersDeadLetter(ctx context.Context, deadLetters []store.TimerLetter, minAttempts int) (archived, skipped int, err error) {
-	archived, err = admitted(ctx, a, func() (n int, err error) {
-		n, skipped, err = a.db.TimersDeadLetter(ctx, deadLetters, minAttempts)
-		return n, err
-	})
-	return archived, skipped, err
+func (a *admission) TimerDeadLetter(ctx context.Context, l TimerLetter, minAttempts int) (bool, error) {
+	return admitted(ctx, a, func() (bool, error) { return a.db.TimerDeadLetter(ctx, l, minAttempts) })
 }
 
 func (a *admission) TimersResume(ctx context.Context, within time.Duration) error {
@@ -82,18 +76,18 @@ func (a *admission) OthersAtWork(ctx context.Context) (bool, error) {
 	return admitted(ctx, a, func() (bool, error) { return a.db.OthersAtWork(ctx) })
 }
 
-func (a *admission) KVSwitches(ctx context.Context) (store.KVSwitches, error) {
-	return admitted(ctx, a, func() (store.KVSwitches, error) { return a.db.KVSwitches(ctx) })
+func (a *admission) FireEnabled(ctx context.Context) (bool, error) {
+	return admitted(ctx, a, func() (bool, error) { return a.db.FireEnabled(ctx) })
 }
 
-func (a *admission) KVExpire(ctx context.Context, shards []int16, rows int) (store.KVExpired, error) {
-	return admitted(ctx, a, func() (store.KVExpired, error) { return a.db.KVExpire(ctx, shards, rows) })
+func (a *admission) KVExpire(ctx context.Context, shards []int16, rows int) (kv.KVExpired, error) {
+	return admitted(ctx, a, func() (kv.KVExpired, error) { return a.keys.KVExpire(ctx, shards, rows) })
 }
 
-func (a *admission) KVMeasure(ctx context.Context, shards []int16, tenants int) (store.KVUsage, error) {
-	return admitted(ctx, a, func() (store.KVUsage, error) { return a.db.KVMeasure(ctx, shards, tenants) })
+func (a *admission) KVMeasure(ctx context.Context, shards []int16, tenants int) (kv.KVUsage, error) {
+	return admitted(ctx, a, func() (kv.KVUsage, error) { return a.keys.KVMeasure(ctx, shards, tenants) })
 }
 
-func (a *admission) SweepTables(ctx context.Context) ([]store.TableSize, error) {
-	return admitted(ctx, a, func() ([]store.TableSize, error) { return a.db.SweepTables(ctx) })
+func (a *admission) SweepTables(ctx context.Context) ([]kv.TableSize, error) {
+	return admitted(ctx, a, func() ([]kv.TableSize, error) { return a.keys.SweepTables(ctx) })
 }

@@ -31,7 +31,7 @@ const (
 
 // claimedTimer is a timer leased to this sweeper.
 type claimedTimer struct {
-	store.ClaimedTimer
+	ClaimedTimer
 	at time.Time // local time at which the claim returned
 }
 
@@ -40,7 +40,7 @@ func (h *claimedTimer) late(now time.Time) time.Duration { return h.Late + now.S
 
 // timerSegment is a packed segment and the timers it contains.
 type timerSegment struct {
-	store.FireSegment
+	FireSegment
 	timers []*claimedTimer
 }
 
@@ -66,8 +66,8 @@ func timersOf(batches []fireBatch) (all []*claimedTimer) {
 	return all
 }
 
-func (v fireBatch) segments() []store.FireSegment {
-	segs := make([]store.FireSegment, len(v))
+func (v fireBatch) segments() []FireSegment {
+	segs := make([]FireSegment, len(v))
 	for i := range v {
 		segs[i] = v[i].FireSegment
 	}
@@ -239,7 +239,7 @@ func (l *batchBuilder) pack(in *partitionTimers) (s timerSegment, unpackable []p
 			return s, unpackable
 		}
 	}
-	s.FireSegment = store.FireSegment{
+	s.FireSegment = FireSegment{
 		Tenant: packed.Tenant, Queue: packed.Queue, Partition: packed.Partition, Hashes: packed.Hashes, Blob: packed.Blob,
 		Keys: make([]string, len(in.timers)), Tokens: make([]uuid.UUID, len(in.timers)),
 	}

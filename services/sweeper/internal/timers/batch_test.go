@@ -26,14 +26,14 @@ func newBuilder(t *testing.T, limit int64) *batchBuilder {
 }
 
 func timer(key, partition, payload string) *claimedTimer {
-	return &claimedTimer{ClaimedTimer: store.ClaimedTimer{
-		TimerKey:  store.TimerKey{Tenant: store.DefaultTenant(), Queue: "q", Key: key},
+	return &claimedTimer{ClaimedTimer: ClaimedTimer{
+		TimerKey:  TimerKey{Tenant: store.DefaultTenant(), Queue: "q", Key: key},
 		Partition: partition, Txn: "txn-" + key, MessageID: uuid.New(), Payload: []byte(payload), Token: uuid.New(),
 	}}
 }
 
 // frames returns the first n frames of a segment.
-func frames(t *testing.T, blob []byte, n int) (out []segment.Frame) {
+func frames(t testing.TB, blob []byte, n int) (out []segment.Frame) {
 	t.Helper()
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)

@@ -17,8 +17,8 @@ import (
 
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/segment"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
 
 // BenchmarkDrain drains a backlog in 100 partitions, once with the real pass and once with a
@@ -85,8 +85,8 @@ func BenchmarkDrainByTwo(b *testing.B) {
 // drainSequentially claims, packs and fires one batch at a time.
 func drainSequentially(b *testing.B, s *Sweeper, size int) {
 	for {
-		claimed, err := s.db.TimersClaim(b.Context(), store.TimerClaim{
-			Shards: store.Shards(0), Lease: time.Minute, Rows: size, PerTenant: timersPerTenant,
+		claimed, err := s.db.TimersClaim(b.Context(), TimerClaim{
+			Shards: sharding.From(0), Lease: time.Minute, Rows: size, PerTenant: timersPerTenant,
 		})
 		require.NoError(b, err)
 		if len(claimed) == 0 {
@@ -109,7 +109,7 @@ func quietSweeper(tb testing.TB, cfg Config, db *pgdb.DB) *Sweeper {
 	packer, err := segment.NewPacker(segment.DefaultLevel)
 	require.NoError(tb, err)
 	s, err := New(cfg, Deps{
-		Store: store.New(db), Packer: packer, Hints: NewHints(), Log: slog.New(slog.DiscardHandler), Meter: noop.NewMeterProvider().Meter(""),
+		DB: db, Packer: packer, Hints: NewHints(), Log: slog.New(slog.DiscardHandler), Meter: noop.NewMeterProvider().Meter(""),
 		Announce: func(uuid.UUID, string, string, int) {},
 	})
 	require.NoError(tb, err)

@@ -20,18 +20,17 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
-	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/sweeper/internal/kv"
 )
 
 // hooked wraps a store, records its calls and runs hooks before and after each fire.
 type hooked struct {
-	*store.Store
-	beforeFire func(segs []store.FireSegment)
+	Database
+	beforeFire func(segs []FireSegment)
 	afterFire  func() error
 
 	mu     sync.Mutex // protects the fields below
@@ -39,18 +38,18 @@ type hooked struct {
 	fires  []int // blob bytes of each fire
 }
 
-func (h *hooked) TimersDue(ctx context.Context, shards []int16, limit int) (store.TimersDue, error) {
+func (h *hooked) TimersDue(ctx context.Context, shards []int16, limit int) (TimersDue, error) {
 	h.mu.Lock()
 	h.probes = append(h.probes, time.Now())
 	h.mu.Unlock()
-	return h.Store.TimersDue(ctx, shards, limit)
+	return h.Database.TimersDue(ctx, shards, limit)
 }
 
-func (h *hooked) TimersFire(ctx context.Context, segs []store.FireSegment) ([]store.FireVerdict, error) {
+func (h *hooked) TimersFire(ctx context.Context, segs []FireSegment) ([]FireResult, error) {
 	if h.beforeFire != nil {
 		h.beforeFire(segs)
 	}
-	out, err := h.Store.TimersFire(ctx, segs)
+	out, err := h.Database.TimersFire(ctx, segs)
 	h.mu.Lock()
 	bytes := 0
 	for _, s := range segs {
@@ -64,72 +63,41 @@ func (h *hooked) TimersFire(ctx context.Context, segs []store.FireSegment) ([]st
 	return out, err
 }
 
-// fixture is a test database with the announcements of its sweepers.
-type fixture struct {
-	*testing.T
-	db    *pgdb.DB
-	store *store.Store
-
-	mu        sync.Mutex // protects the fields below
-	announced map[string]int
-}
-
-func newFixture(t *testing.T) *fixture {
-	t.Helper()
-	db := pgtest.New(t)
-	return &fixture{T: t, db: db, store: store.New(db), announced: map[string]int{}}
-}
-
-// sweeper returns a sweeper on the fixture's database.
-func (s *fixture) sweeper(cfg Config, change ...func(*hooked)) (*Sweeper, *hooked) {
-	s.Helper()
+// sweeper returns a sweeper on the bench's database.
+func (s *bench) sweeper(cfg Config, change ...func(*hooked)) (*Sweeper, *hooked) {
+	s.T.Helper()
 	return s.measuredSweeper(cfg, noop.NewMeterProvider().Meter(""), change...)
 }
 
-func (s *fixture) measuredSweeper(cfg Config, meter metric.Meter, change ...func(*hooked)) (*Sweeper, *hooked) {
-	s.Helper()
+func (s *bench) measuredSweeper(cfg Config, meter metric.Meter, change ...func(*hooked)) (*Sweeper, *hooked) {
+	s.T.Helper()
 	packer, err := segment.NewPacker(segment.DefaultLevel)
-	require.NoError(s, err)
-	h := &hooked{Store: s.store}
+	require.NoError(s.T, err)
+	h := &hooked{Database: s.calls}
 	for _, c := range change {
 		c(h)
 	}
 	sweeper, err := newSweeper(cfg, Deps{
-		Packer: packer, Hints: NewHints(), Log: logtest.New(s), Meter: meter,
+		Packer: packer, Hints: NewHints(), Log: logtest.New(s.T), Meter: meter,
 		Announce: func(_ uuid.UUID, queue, partition string, n int) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.announced[queue+"/"+partition] += n
 		},
-	}, h)
-	require.NoError(s, err)
+	}, h, kv.Database{DB: s.DB})
+	require.NoError(s.T, err)
 	return sweeper, h
 }
 
-func (s *fixture) exec(sql string, args ...any) {
-	s.Helper()
-	require.NoError(s, s.db.Do(s.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		_, err := conn.Exec(ctx, sql, args...)
-		return err
-	}))
-}
-
-func (s *fixture) one(dest any, sql string, args ...any) {
-	s.Helper()
-	require.NoError(s, s.db.Do(s.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, sql, args...).Scan(dest)
-	}))
-}
-
-func (s *fixture) count(sql string, args ...any) (n int) {
-	s.Helper()
-	s.one(&n, sql, args...)
+func (s *bench) count(sql string, args ...any) (n int) {
+	s.T.Helper()
+	s.One([]any{&n}, sql, args...)
 	return n
 }
 
-func (s *fixture) pending() int { s.Helper(); return s.count(`SELECT count(*) FROM queen.log_timers`) }
+func (s *bench) pending() int { s.T.Helper(); return s.count(`SELECT count(*) FROM queen.log_timers`) }
 
-// plan is one timer operation in the form that TimersApply takes.
+// plan is one timer operation in the form that log_timers_apply_v1 takes.
 type plan struct {
 	Op          string `json:"op"`
 	Queue       string `json:"queue"`
@@ -147,17 +115,15 @@ func planned(key, payload string) plan {
 }
 
 // schedule schedules timers and returns their message ids by key.
-func (s *fixture) schedule(sub string, plans ...plan) map[string]uuid.UUID {
-	s.Helper()
+func (s *bench) schedule(sub string, plans ...plan) map[string]uuid.UUID {
+	s.T.Helper()
 	ops, err := json.Marshal(plans)
-	require.NoError(s, err)
-	out, err := s.store.TimersApply(s.Context(), store.DefaultTenant(), sub, ops)
-	require.NoError(s, err)
+	require.NoError(s.T, err)
 	var results []struct {
 		TimerKey  string
 		MessageID uuid.UUID
 	}
-	require.NoError(s, json.Unmarshal(out.Results, &results))
+	s.One([]any{&results}, `SELECT queen.log_timers_apply_v1($1, $2, NULLIF($3, ''))`, ops, store.DefaultTenant(), sub)
 	ids := map[string]uuid.UUID{}
 	for _, r := range results {
 		ids[r.TimerKey] = r.MessageID
@@ -166,18 +132,18 @@ func (s *fixture) schedule(sub string, plans ...plan) map[string]uuid.UUID {
 }
 
 // insertDue inserts n overdue timers directly, spread over the partitions.
-func (s *fixture) insertDue(n, partitions int) { s.Helper(); backlog(s, s.db, n, partitions) }
+func (s *bench) insertDue(n, partitions int) { s.T.Helper(); backlog(s.T, s.DB, n, partitions) }
 
 // log returns the stored messages by partition.
-func (s *fixture) log() map[string][]segment.Frame {
-	s.Helper()
+func (s *bench) log() map[string][]segment.Frame {
+	s.T.Helper()
 	type row struct {
 		partition string
 		n         int
 		blob      []byte
 	}
 	var rows []row
-	require.NoError(s, s.db.Do(s.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+	require.NoError(s.T, s.DB.Do(s.T.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		found, err := conn.Query(ctx, `SELECT p.name, (g.end_offset - g.base_offset + 1)::INT, g.blob FROM queen.log_segments g
 			JOIN queen.log_partitions p ON p.id = g.partition_id ORDER BY p.name, g.base_offset`)
 		if err != nil {
@@ -203,16 +169,16 @@ func txns(frames []segment.Frame) (out []string) {
 }
 
 // once drains, prunes and measures.
-func (s *fixture) once(sweeper *Sweeper) Report {
-	s.Helper()
-	report, err := sweeper.Once(s.Context())
-	require.NoError(s, err)
+func (s *bench) once(sweeper *Sweeper) Report {
+	s.T.Helper()
+	report, err := sweeper.Once(s.T.Context())
+	require.NoError(s.T, err)
 	return report
 }
 
 func TestTimersBecomeMessages(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := setup(t)
 	plain, secret, small := planned("a", `{"n": 1}`), planned("b", `{"n": 2}`), planned("c", "")
 	secret.Encrypted, secret.Partition = true, "other"
 	small.PayloadZstd, small.Payload = true, base64.StdEncoding.EncodeToString(compressed(t, `{"n": 3}`))
@@ -243,7 +209,7 @@ func TestPartitionReceivesTimersInDueOrder(t *testing.T) {
 		{1, 5000, 40_000, 10}, // one claim, delivered by many fires
 		{4, 5000, 40_000, 10},
 	} {
-		s := newFixture(t)
+		s := setup(t)
 		s.insertDue(timers, 7)
 		cfg := defaults()
 		cfg.Parallelism, cfg.ClaimBatch, cfg.MaxFireBytes = c.parallelism, c.claim, int64(c.bytes)
@@ -267,7 +233,7 @@ func TestPartitionReceivesTimersInDueOrder(t *testing.T) {
 // With one partition, all workers but one have nothing to do.
 func TestWorkersWithoutAPartition(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := setup(t)
 	s.insertDue(20, 1)
 	cfg := defaults()
 	cfg.Parallelism = 4
@@ -277,7 +243,7 @@ func TestWorkersWithoutAPartition(t *testing.T) {
 
 func TestAFireIsCappedInBytes(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := setup(t)
 	s.insertDue(100, 1)
 	cfg := defaults()
 	cfg.MaxFireBytes = 2600 // ten frames of about 250 bytes
@@ -290,7 +256,7 @@ func TestAFireIsCappedInBytes(t *testing.T) {
 
 func TestBrokenPayloadIsDeadLettered(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := setup(t)
 	broken := planned("broken", "no zstd")
 	broken.PayloadZstd = true
 	s.schedule("", planned("a", "1"), broken, planned("z", "2"))
@@ -300,7 +266,7 @@ func TestBrokenPayloadIsDeadLettered(t *testing.T) {
 	for range 2 {
 		require.Equal(t, 1, s.once(sweeper).Failed)
 		require.Equal(t, []string{"txn-a"}, txns(s.log()["Default"]), "the later timer waits")
-		s.exec(`UPDATE queen.log_timers SET claimed_until = now()`)
+		s.Exec(`UPDATE queen.log_timers SET claimed_until = now()`)
 	}
 	require.Equal(t, 1, s.once(sweeper).DeadLettered)
 	require.Zero(t, s.pending())
@@ -325,7 +291,7 @@ func TestDeadLetterHoldsDecompressedPayload(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newFixture(t)
+			s := setup(t)
 			p := planned("a", tc.payload)
 			if tc.zstd {
 				p.PayloadZstd, p.Payload = true, base64.StdEncoding.EncodeToString(compressed(t, tc.payload))
@@ -336,7 +302,7 @@ func TestDeadLetterHoldsDecompressedPayload(t *testing.T) {
 			sweeper, _ := s.sweeper(cfg)
 			require.Equal(t, 1, s.once(sweeper).DeadLettered)
 			var got string
-			s.one(&got, `SELECT payload::TEXT FROM queen.log_dlq`)
+			s.One([]any{&got}, `SELECT payload::TEXT FROM queen.log_dlq`)
 			require.Equal(t, tc.want, got)
 			require.Zero(t, s.pending())
 		})
@@ -347,9 +313,9 @@ func TestDeadLetterHoldsDecompressedPayload(t *testing.T) {
 // dead-lettered.
 func TestInvalidQueueNameDoesNotBlockOtherTimers(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := setup(t)
 	s.insertDue(10, 2)
-	s.exec(`UPDATE queen.log_timers SET queue = repeat('q', 300) WHERE timer_key IN ('order-3', 'order-4')`)
+	s.Exec(`UPDATE queen.log_timers SET queue = repeat('q', 300) WHERE timer_key IN ('order-3', 'order-4')`)
 	cfg := defaults()
 	cfg.MaxAttempts, cfg.BackoffMin, cfg.BackoffMax = 2, ms, ms
 	sweeper, _ := s.sweeper(cfg)
@@ -364,7 +330,7 @@ func TestInvalidQueueNameDoesNotBlockOtherTimers(t *testing.T) {
 
 func TestExpiredLeaseIsFiredOnceByAnotherSweeper(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := setup(t)
 	s.insertDue(300, 10)
 	other, _ := s.sweeper(defaults())
 	cfg := defaults()
@@ -372,7 +338,7 @@ func TestExpiredLeaseIsFiredOnceByAnotherSweeper(t *testing.T) {
 	var stolen Report
 	var once sync.Once
 	slow, _ := s.sweeper(cfg, func(h *hooked) {
-		h.beforeFire = func([]store.FireSegment) {
+		h.beforeFire = func([]FireSegment) {
 			once.Do(func() {
 				for stolen.Fired < 300 { // succeeds once the leases expire
 					r, err := other.drainAll(t.Context())
@@ -390,22 +356,22 @@ func TestExpiredLeaseIsFiredOnceByAnotherSweeper(t *testing.T) {
 }
 
 // exactlyOnce checks that every timer has become one message.
-func (s *fixture) exactlyOnce(n int) {
-	s.Helper()
-	require.Zero(s, s.pending())
+func (s *bench) exactlyOnce(n int) {
+	s.T.Helper()
+	require.Zero(s.T, s.pending())
 	seen := map[string]bool{}
 	for _, frames := range s.log() {
 		for _, txn := range txns(frames) {
-			require.False(s, seen[txn], "twice: %s", txn)
+			require.False(s.T, seen[txn], "twice: %s", txn)
 			seen[txn] = true
 		}
 	}
-	require.Len(s, seen, n)
+	require.Len(s.T, seen, n)
 }
 
 func TestTwoSweepersShareABacklog(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := setup(t)
 	timers := longtest.Pick(3000, 8000)
 	s.insertDue(timers, 50)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -433,7 +399,7 @@ func TestTwoSweepersShareABacklog(t *testing.T) {
 
 func TestLostResponseOfCommittedFire(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := setup(t)
 	s.insertDue(20, 2)
 	sweeper, h := s.sweeper(defaults(), func(h *hooked) { h.afterFire = func() error { return errGone } })
 	report, err := sweeper.Once(t.Context())
@@ -446,12 +412,12 @@ func TestLostResponseOfCommittedFire(t *testing.T) {
 
 func TestStoppedSweeperReleasesItsTimers(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := setup(t)
 	s.insertDue(2000, 20)
 	ctx, cancel := context.WithCancel(t.Context())
 	firing := 0
 	sweeper, _ := s.sweeper(defaults(), func(h *hooked) {
-		h.beforeFire = func(segs []store.FireSegment) {
+		h.beforeFire = func(segs []FireSegment) {
 			for _, s := range segs {
 				firing += len(s.Keys)
 			}
@@ -472,9 +438,9 @@ func TestStoppedSweeperReleasesItsTimers(t *testing.T) {
 
 func TestClaimLimitsTimersPerTenant(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := setup(t)
 	s.insertDue(2000, 1)
-	s.exec(`INSERT INTO queen.log_timers (tenant_id, queue, timer_key, deliver_at, txn, message_id, payload)
+	s.Exec(`INSERT INTO queen.log_timers (tenant_id, queue, timer_key, deliver_at, txn, message_id, payload)
 		SELECT '00000000-0000-0000-0000-0000000000aa', 'q', 'k' || g, now(), 't' || g, gen_random_uuid(), '' FROM generate_series(1, 64) g`)
 	for share, small := range map[int]bool{1: true, 50: false} {
 		cfg := defaults()
@@ -491,8 +457,8 @@ func TestClaimLimitsTimersPerTenant(t *testing.T) {
 
 func TestUsageOfEmptiedTenantDropsToZero(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	s.exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'n', 'k' || g, '1', g FROM generate_series(1, 5) g`)
+	s := setup(t)
+	s.Exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'n', 'k' || g, '1', g FROM generate_series(1, 5) g`)
 	later := planned("later", "{}")
 	later.DelayMs = 3_600_000
 	s.schedule("", later)
@@ -500,8 +466,8 @@ func TestUsageOfEmptiedTenantDropsToZero(t *testing.T) {
 	require.Equal(t, 1, s.once(sweeper).Tenants)
 	const usage = `SELECT count(*) FROM queen.kv_usage WHERE kv_rows = $1 AND timer_rows = $2`
 	require.Equal(t, 1, s.count(usage, 5, 1))
-	s.exec(`DELETE FROM queen.kv`)
-	s.exec(`DELETE FROM queen.log_timers`)
+	s.Exec(`DELETE FROM queen.kv`)
+	s.Exec(`DELETE FROM queen.log_timers`)
 	s.once(sweeper)
 	require.Equal(t, 1, s.count(usage, 0, 0))
 }
@@ -544,7 +510,7 @@ func TestDueGaugeReportsWhenCapped(t *testing.T) {
 	t.Parallel()
 	reader := sdkmetric.NewManualReader()
 	m := newMetrics(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
-	for _, due := range []store.TimersDue{{Due: 2000, Capped: true}, {Due: 3}} {
+	for _, due := range []TimersDue{{Due: 2000, Capped: true}, {Due: 3}} {
 		m.probed(t.Context(), due)
 		got := series(t, reader)
 		require.EqualValues(t, due.Due, got["queen.timers.due"])
@@ -554,7 +520,7 @@ func TestDueGaugeReportsWhenCapped(t *testing.T) {
 
 func TestMetrics(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := setup(t)
 	reader := sdkmetric.NewManualReader()
 	meters := sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))
 	cfg := defaults()
@@ -581,7 +547,7 @@ func TestMetrics(t *testing.T) {
 	require.EqualValues(t, 1, idle["queen.timers.fire_enabled"])
 
 	s.insertDue(30, 3)
-	s.exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at) SELECT 'n', 'k' || g, '1', g, now() - INTERVAL '1 hour' FROM generate_series(1, 5) g`)
+	s.Exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at) SELECT 'n', 'k' || g, '1', g, now() - INTERVAL '1 hour' FROM generate_series(1, 5) g`)
 	broken := planned("broken", "no zstd")
 	broken.PayloadZstd = true
 	s.schedule("", broken)

@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
 
 const (
@@ -168,7 +168,7 @@ func (d *drain) collect(ctx context.Context) (timers []*claimedTimer) {
 		}
 		timers = append(timers, claim...)
 		bytes += d.measure(claim)
-		if len(claim) < rows/store.ClaimPart {
+		if len(claim) < rows/ClaimPart {
 			break
 		}
 	}
@@ -196,8 +196,8 @@ func (d *drain) measure(claim []*claimedTimer) int64 {
 }
 
 func (d *drain) claim(ctx context.Context, rows int) ([]*claimedTimer, error) {
-	claimed, err := d.db.TimersClaim(ctx, store.TimerClaim{
-		Shards: store.Shards(d.first), Lease: d.cfg.Lease, Rows: rows, PerTenant: d.perTenant,
+	claimed, err := d.db.TimersClaim(ctx, TimerClaim{
+		Shards: sharding.From(d.first), Lease: d.cfg.Lease, Rows: rows, PerTenant: d.perTenant,
 	})
 	if err != nil {
 		return nil, err

@@ -11,7 +11,6 @@ import (
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 
@@ -43,7 +42,7 @@ func backoff(least, most time.Duration, failures int, r float64) time.Duration {
 
 // unclaim releases timers without using an attempt.
 func (d *drain) unclaim(ctx context.Context, timers []*claimedTimer, why unclaimReason) {
-	d.release(ctx, timers, store.TimerFailure{Backoff: why.backoff, Error: why.text, Transient: true, MaxAttempts: d.cfg.MaxAttempts})
+	d.release(ctx, timers, TimerFailure{Backoff: why.backoff, Error: why.text, Transient: true, MaxAttempts: d.cfg.MaxAttempts})
 }
 
 // transient handles a failure that the timers did not cause.
@@ -75,13 +74,13 @@ func (d *drain) rejected(ctx context.Context, timers []*claimedTimer, err error)
 
 // countAttempt records a failed attempt and releases the timers with a backoff that depends on
 // their attempts. It returns the timers that have no attempts left.
-func (d *drain) countAttempt(ctx context.Context, timers []*claimedTimer, err error) (exhausted []store.ExhaustedTimer) {
+func (d *drain) countAttempt(ctx context.Context, timers []*claimedTimer, err error) (exhausted []ExhaustedTimer) {
 	byAttempts := map[int][]*claimedTimer{}
 	for _, h := range timers {
 		byAttempts[h.Attempts] = append(byAttempts[h.Attempts], h)
 	}
 	for attempts, group := range byAttempts {
-		out, _ := d.release(ctx, group, store.TimerFailure{
+		out, _ := d.release(ctx, group, TimerFailure{
 			Backoff: backoff(d.cfg.BackoffMin, d.cfg.BackoffMax, attempts+1, rand.Float64()),
 			Error:   err.Error(), MaxAttempts: d.cfg.MaxAttempts,
 		})
@@ -94,12 +93,12 @@ func (d *drain) countAttempt(ctx context.Context, timers []*claimedTimer, err er
 // transient errors, because the fault that broke the fire's connection often breaks this one too,
 // and the timers would otherwise wait for a long lease to expire. It uses its own timeout, since
 // ctx may already be cancelled.
-func (d *drain) release(ctx context.Context, timers []*claimedTimer, f store.TimerFailure) (out store.TimersFailed, ok bool) {
+func (d *drain) release(ctx context.Context, timers []*claimedTimer, f TimerFailure) (out TimersFailed, ok bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ReleaseTimeout)
 	defer cancel()
-	keys := make([]store.HeldTimer, len(timers))
+	keys := make([]HeldTimer, len(timers))
 	for i, h := range timers {
-		keys[i] = store.HeldTimer{TimerKey: h.TimerKey, Token: h.Token}
+		keys[i] = HeldTimer{TimerKey: h.TimerKey, Token: h.Token}
 	}
 	out, err := d.db.TimersFail(ctx, keys, f)
 	for err != nil && sqlcall.Classify(err) == sqlcall.Transient && lifecycle.Sleep(ctx, releaseRetryDelay) {
@@ -119,16 +118,16 @@ func (d *drain) release(ctx context.Context, timers []*claimedTimer, f store.Tim
 // deadLetter moves timers without attempts left to the dead-letter queue, with the payload that a
 // consumer would have received. If that fails, they are fired again after their backoff, fail, and
 // return here.
-func (d *drain) deadLetter(ctx context.Context, timers []*claimedTimer, exhausted []store.ExhaustedTimer, cause error) {
+func (d *drain) deadLetter(ctx context.Context, timers []*claimedTimer, exhausted []ExhaustedTimer, cause error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ReleaseTimeout)
 	defer cancel()
-	byKey := make(map[store.TimerKey]*claimedTimer, len(timers))
+	byKey := make(map[TimerKey]*claimedTimer, len(timers))
 	for _, h := range timers {
 		byKey[h.TimerKey] = h
 	}
 	for _, e := range exhausted {
 		deadLetter := d.deadLetterOf(byKey[e.TimerKey], cause)
-		archived, _, err := d.db.TimersDeadLetter(ctx, []store.TimerLetter{deadLetter}, d.cfg.MaxAttempts)
+		archived, err := d.db.TimerDeadLetter(ctx, deadLetter, d.cfg.MaxAttempts)
 		if err != nil {
 			d.logFailure(ctx, "timer could not be dead-lettered and will be tried again", []*claimedTimer{byKey[e.TimerKey]}, err)
 			if sqlcall.Classify(err) == sqlcall.Transient {
@@ -137,7 +136,7 @@ func (d *drain) deadLetter(ctx context.Context, timers []*claimedTimer, exhauste
 			}
 			continue
 		}
-		if archived == 0 { // the timer was rescheduled in the meantime
+		if !archived { // the timer was rescheduled in the meantime
 			continue
 		}
 		d.metrics.deadLettered.Add(ctx, 1)
@@ -150,8 +149,8 @@ func (d *drain) deadLetter(ctx context.Context, timers []*claimedTimer, exhauste
 
 // deadLetterOf returns a dead letter with the decompressed payload of a timer, or with the stored
 // bytes if they cannot be decompressed. It is encrypted if the message would have been.
-func (d *drain) deadLetterOf(h *claimedTimer, cause error) store.TimerLetter {
-	l := store.TimerLetter{TimerKey: h.TimerKey, Payload: h.Payload, KeyID: h.KeyID, Error: cause.Error()}
+func (d *drain) deadLetterOf(h *claimedTimer, cause error) TimerLetter {
+	l := TimerLetter{TimerKey: h.TimerKey, Payload: h.Payload, KeyID: h.KeyID, Error: cause.Error()}
 	payload, err := d.builder.payload(h)
 	key := d.builder.key(h)
 	if h.KeyID != "" && (err != nil || key == nil) {

@@ -45,7 +45,7 @@ func (b *bubble) attempts() (out []int) {
 	return out
 }
 
-func (b *bubble) failures() (out []store.TimerFailure) {
+func (b *bubble) failures() (out []TimerFailure) {
 	b.db.set(func(f *fakeDB) { out = slices.Clone(f.failures) })
 	return out
 }
@@ -98,8 +98,8 @@ func TestPermanentFailureIsDeadLettered(t *testing.T) {
 				require.GreaterOrEqual(b, f.Backoff, time.Second)
 				require.LessOrEqual(b, f.Backoff, min(time.Second<<(n+1), time.Minute))
 			}
-			require.Equal(b, []store.TimerLetter{{
-				TimerKey: store.TimerKey{Tenant: store.DefaultTenant(), Queue: "q", Key: "t0000"}, Payload: []byte(`{}`), Error: errRejected.Error(),
+			require.Equal(b, []TimerLetter{{
+				TimerKey: TimerKey{Tenant: store.DefaultTenant(), Queue: "q", Key: "t0000"}, Payload: []byte(`{}`), Error: errRejected.Error(),
 			}}, b.db.deadLetters)
 			require.Zero(b, b.db.left())
 			require.Empty(b, b.announced)

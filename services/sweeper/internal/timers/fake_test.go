@@ -20,6 +20,7 @@ import (
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
+	"github.com/queenmq/queen/services/sweeper/internal/kv"
 )
 
 var (
@@ -46,7 +47,7 @@ const (
 
 // fakeTimer is a row of the table.
 type fakeTimer struct {
-	store.ClaimedTimer
+	ClaimedTimer
 	deliver time.Time
 	until   time.Time // end of the lease or backoff
 	leased  bool
@@ -75,8 +76,8 @@ type fakeDB struct {
 	others      bool                           // other sessions are active
 	stealing    bool                           // claims return nothing although timers are due
 	fired       []string                       // keys, in the order of their frames
-	deadLetters []store.TimerLetter
-	failures    []store.TimerFailure
+	deadLetters []TimerLetter
+	failures    []TimerFailure
 	counts      map[string]int
 }
 
@@ -123,20 +124,20 @@ func (f *fakeDB) add(n int, in time.Duration) {
 	defer f.mu.Unlock()
 	for range n {
 		key := fmt.Sprintf("t%04d", len(f.timers)+len(f.fired))
-		f.timers = append(f.timers, &fakeTimer{deliver: f.now().Add(in), ClaimedTimer: store.ClaimedTimer{
-			TimerKey:  store.TimerKey{Tenant: store.DefaultTenant(), Queue: "q", Key: key},
+		f.timers = append(f.timers, &fakeTimer{deliver: f.now().Add(in), ClaimedTimer: ClaimedTimer{
+			TimerKey:  TimerKey{Tenant: store.DefaultTenant(), Queue: "q", Key: key},
 			Partition: "p", Txn: "txn-" + key, MessageID: uuid.New(), Payload: []byte(`{}`),
 		}})
 	}
 }
 
-func (f *fakeDB) TimersDue(ctx context.Context, _ []int16, limit int) (store.TimersDue, error) {
+func (f *fakeDB) TimersDue(ctx context.Context, _ []int16, limit int) (TimersDue, error) {
 	if err := f.begin(ctx, callDue, limit); err != nil {
-		return store.TimersDue{}, err
+		return TimersDue{}, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	out := store.TimersDue{Now: f.now()}
+	out := TimersDue{Now: f.now()}
 	for _, t := range f.timers {
 		in := t.visible().Sub(out.Now)
 		if in <= 0 {
@@ -151,7 +152,7 @@ func (f *fakeDB) TimersDue(ctx context.Context, _ []int16, limit int) (store.Tim
 	return out, f.end(callDue)
 }
 
-func (f *fakeDB) TimersClaim(ctx context.Context, c store.TimerClaim) (out []store.ClaimedTimer, err error) {
+func (f *fakeDB) TimersClaim(ctx context.Context, c TimerClaim) (out []ClaimedTimer, err error) {
 	if err := f.begin(ctx, callClaim, c.Rows); err != nil {
 		return nil, err
 	}
@@ -168,7 +169,7 @@ func (f *fakeDB) TimersClaim(ctx context.Context, c store.TimerClaim) (out []sto
 	return out, f.end(callClaim)
 }
 
-func (f *fakeDB) TimersFire(ctx context.Context, segs []store.FireSegment) (out []store.FireVerdict, err error) {
+func (f *fakeDB) TimersFire(ctx context.Context, segs []FireSegment) (out []FireResult, err error) {
 	if err := f.begin(ctx, callFire, len(segs)); err != nil {
 		return nil, err
 	}
@@ -182,10 +183,10 @@ func (f *fakeDB) TimersFire(ctx context.Context, segs []store.FireSegment) (out 
 	for _, s := range segs {
 		rows := f.rows(s.Keys, s.Tokens)
 		if len(rows) < len(s.Keys) {
-			out = append(out, store.FireVerdict{})
+			out = append(out, FireResult{})
 			continue
 		}
-		out = append(out, store.FireVerdict{Fired: true})
+		out = append(out, FireResult{Fired: true})
 		f.fired = append(f.fired, s.Keys...)
 		f.timers = slices.DeleteFunc(f.timers, func(t *fakeTimer) bool { return rows[t] })
 	}
@@ -206,7 +207,7 @@ func (f *fakeDB) rows(keys []string, tokens []uuid.UUID) map[*fakeTimer]bool {
 	return out
 }
 
-func (f *fakeDB) TimersFail(ctx context.Context, timers []store.HeldTimer, why store.TimerFailure) (out store.TimersFailed, err error) {
+func (f *fakeDB) TimersFail(ctx context.Context, timers []HeldTimer, why TimerFailure) (out TimersFailed, err error) {
 	if err := f.begin(ctx, callFail, len(timers)); err != nil {
 		return out, err
 	}
@@ -224,26 +225,23 @@ func (f *fakeDB) TimersFail(ctx context.Context, timers []store.HeldTimer, why s
 			}
 			out.Failed++
 			if t.Attempts >= why.MaxAttempts {
-				out.Exhausted = append(out.Exhausted, store.ExhaustedTimer{TimerKey: t.TimerKey, Attempts: t.Attempts})
+				out.Exhausted = append(out.Exhausted, ExhaustedTimer{TimerKey: t.TimerKey, Attempts: t.Attempts})
 			}
 		}
 	}
 	return out, f.end(callFail)
 }
 
-func (f *fakeDB) TimersDeadLetter(ctx context.Context, deadLetters []store.TimerLetter, least int) (archived, skipped int, err error) {
-	if err := f.begin(ctx, callDeadLetter, len(deadLetters)); err != nil {
-		return 0, 0, err
+func (f *fakeDB) TimerDeadLetter(ctx context.Context, l TimerLetter, least int) (archived bool, err error) {
+	if err := f.begin(ctx, callDeadLetter, 1); err != nil {
+		return false, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, l := range deadLetters {
-		before := len(f.timers)
-		f.timers = slices.DeleteFunc(f.timers, func(t *fakeTimer) bool { return t.Key == l.Key && !t.leased && t.Attempts >= least })
-		archived += before - len(f.timers)
-		f.deadLetters = append(f.deadLetters, l)
-	}
-	return archived, len(deadLetters) - archived, f.end(callDeadLetter)
+	before := len(f.timers)
+	f.timers = slices.DeleteFunc(f.timers, func(t *fakeTimer) bool { return t.Key == l.Key && !t.leased && t.Attempts >= least })
+	f.deadLetters = append(f.deadLetters, l)
+	return len(f.timers) < before, f.end(callDeadLetter)
 }
 
 func (f *fakeDB) TimersResume(ctx context.Context, _ time.Duration) error {
@@ -269,31 +267,31 @@ func (f *fakeDB) OthersAtWork(ctx context.Context) (bool, error) {
 	return f.others, f.end(callOthers)
 }
 
-func (f *fakeDB) KVSwitches(ctx context.Context) (store.KVSwitches, error) {
+func (f *fakeDB) FireEnabled(ctx context.Context) (bool, error) {
 	if err := f.begin(ctx, callSwitches, 0); err != nil {
-		return store.KVSwitches{}, err
+		return false, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return store.KVSwitches{KV: true, TimersSchedule: true, TimersFire: !f.fireOff}, nil
+	return !f.fireOff, nil
 }
 
-func (f *fakeDB) KVExpire(ctx context.Context, _ []int16, rows int) (store.KVExpired, error) {
+func (f *fakeDB) KVExpire(ctx context.Context, _ []int16, rows int) (kv.KVExpired, error) {
 	if err := f.begin(ctx, callExpire, rows); err != nil {
-		return store.KVExpired{}, err
+		return kv.KVExpired{}, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := min(f.expired, rows)
 	f.expired -= n
-	return store.KVExpired{Deleted: n, Done: n < rows, Unpruned: f.expired}, nil
+	return kv.KVExpired{Deleted: n, Done: n < rows, Unpruned: f.expired}, nil
 }
 
-func (f *fakeDB) KVMeasure(ctx context.Context, _ []int16, tenants int) (store.KVUsage, error) {
-	return store.KVUsage{}, f.begin(ctx, callMeasure, tenants)
+func (f *fakeDB) KVMeasure(ctx context.Context, _ []int16, tenants int) (kv.KVUsage, error) {
+	return kv.KVUsage{}, f.begin(ctx, callMeasure, tenants)
 }
 
-func (f *fakeDB) SweepTables(ctx context.Context) ([]store.TableSize, error) {
+func (f *fakeDB) SweepTables(ctx context.Context) ([]kv.TableSize, error) {
 	return nil, f.begin(ctx, callTables, 0)
 }
 
@@ -363,7 +361,7 @@ func inLoggedBubble(t *testing.T, cfg Config, log *slog.Logger, run func(b *bubb
 				defer mu.Unlock()
 				b.announced = append(b.announced, fmt.Sprintf("%s/%s %d", queue, partition, n))
 			},
-		}, b.db)
+		}, b.db, b.db)
 		require.NoError(t, err)
 		run(b)
 		b.stop()

@@ -9,7 +9,6 @@ import (
 
 	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 
@@ -48,7 +47,7 @@ func next(batches []fireBatch, partitions int) (v fireBatch, left []fireBatch) {
 func (d *drain) fire(ctx context.Context, v fireBatch) bool {
 	ctx, span := d.startFire(ctx, v)
 	defer span.End()
-	var results []store.FireVerdict
+	var results []FireResult
 	var err error
 	took := d.call(true, func() { results, err = d.db.TimersFire(ctx, v.segments()) })
 	d.metrics.durations.Record(ctx, took.Seconds())
@@ -77,7 +76,7 @@ func (d *drain) fire(ctx context.Context, v fireBatch) bool {
 
 // fired records the results of a batch. The database has released the timers of a stale segment,
 // except those that another transaction had locked.
-func (d *drain) fired(ctx context.Context, v fireBatch, results []store.FireVerdict) {
+func (d *drain) fired(ctx context.Context, v fireBatch, results []FireResult) {
 	now := time.Now()
 	var stale []*claimedTimer
 	for i := range v {
@@ -122,7 +121,7 @@ func (d *drain) lost(ctx context.Context, v fireBatch, err error) {
 	timers := v.timers()
 	d.fail(err)
 	d.logFailure(ctx, "response to a fire was lost; releasing the timers shows whether it committed", timers, err)
-	out, known := d.release(ctx, timers, store.TimerFailure{
+	out, known := d.release(ctx, timers, TimerFailure{
 		Backoff: d.cfg.TransientBackoff, Error: err.Error(), Transient: true, MaxAttempts: d.cfg.MaxAttempts,
 	})
 	if !known {

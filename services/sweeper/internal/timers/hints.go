@@ -9,7 +9,6 @@ import (
 
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // Hints carries hints from the mesh to a Sweeper. It is a separate value so that the
@@ -119,7 +118,7 @@ const switchEvery = time.Second
 // switches tracks the operator's switch that enables firing. If it cannot be read, the last known
 // value applies.
 type switches struct {
-	read     func(ctx context.Context) (store.KVSwitches, error)
+	read     func(ctx context.Context) (bool, error)
 	onChange func(fire bool)
 	log      *slog.Logger
 	errors   logging.Quiet
@@ -133,13 +132,13 @@ func (s *switches) fire() bool { return !s.off.Load() }
 
 // refresh reads the switches and reports a change to the log and to onChange.
 func (s *switches) refresh(ctx context.Context) error {
-	now, err := s.read(ctx)
+	fire, err := s.read(ctx)
 	if err != nil {
 		return err
 	}
-	if s.off.Swap(!now.TimersFire) == now.TimersFire {
-		s.log.InfoContext(ctx, "an operator changed a switch", slog.String(logging.KeySwitch, "timersFire"), slog.Bool(logging.KeyEnabled, now.TimersFire))
-		s.onChange(now.TimersFire)
+	if s.off.Swap(!fire) == fire {
+		s.log.InfoContext(ctx, "an operator changed a switch", slog.String(logging.KeySwitch, "timersFire"), slog.Bool(logging.KeyEnabled, fire))
+		s.onChange(fire)
 	}
 	return nil
 }

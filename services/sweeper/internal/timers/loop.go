@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/services/internal/logging"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
 
 // onceRows limits the timers that Once claims, so that it ends even if timers keep becoming due.
@@ -25,7 +25,7 @@ func (s *Sweeper) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		report, r := s.pass(ctx)
 		s.metrics.passTook(ctx, time.Since(report.Began))
-		s.keys.StartDue(ctx, kv.Pass{Shards: store.Shards(s.first), Shed: s.pressure.sheds(), Empty: r.empty()})
+		s.keys.StartDue(ctx, kv.Pass{Shards: sharding.From(s.first), Shed: s.pressure.sheds(), Empty: r.empty()})
 		s.pause(ctx, r)
 	}
 	s.summary.flush(ctx, s.log)
@@ -37,7 +37,7 @@ func (s *Sweeper) Run(ctx context.Context) error {
 // pass probes and drains.
 func (s *Sweeper) pass(ctx context.Context) (Report, outcome) {
 	report := Report{Began: time.Now()}
-	s.first = (s.first + 1) % store.SweepShards
+	s.first = (s.first + 1) % sharding.Count
 	due, err := s.probe(ctx)
 	if err != nil {
 		return report, s.probeFailed(ctx, err)
@@ -70,12 +70,12 @@ func (s *Sweeper) drainOutcome(d *drain) outcome {
 }
 
 // probe reads how many timers are due, and when the next one is.
-func (s *Sweeper) probe(ctx context.Context) (store.TimersDue, error) {
+func (s *Sweeper) probe(ctx context.Context) (TimersDue, error) {
 	s.hints.wakeup.probing()
 	if err := s.resume(ctx); err != nil {
-		return store.TimersDue{}, err
+		return TimersDue{}, err
 	}
-	due, err := s.db.TimersDue(ctx, store.Shards(s.first), dueCap)
+	due, err := s.db.TimersDue(ctx, sharding.From(s.first), dueCap)
 	if err != nil {
 		return due, err
 	}
@@ -130,7 +130,7 @@ func (s *Sweeper) pause(ctx context.Context, r outcome) {
 func (s *Sweeper) Once(ctx context.Context) (Report, error) {
 	began := time.Now()
 	report, err := s.drainAll(ctx)
-	kept, err2 := s.keys.Once(ctx, store.Shards(s.first))
+	kept, err2 := s.keys.Once(ctx, sharding.From(s.first))
 	report.Began = began
 	report.Pruned, report.Unpruned, report.UnprunedCapped = kept.Expired.Deleted, kept.Expired.Unpruned, kept.Expired.Capped
 	report.ExpiryLag, report.Tenants, report.Sampled = kept.Expired.Lag, len(kept.Usage.Tenants), kept.Usage.Sampled

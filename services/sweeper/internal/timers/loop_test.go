@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
 
 func TestAnIdleSweeperProbesEachSecond(t *testing.T) {
@@ -493,7 +493,7 @@ func TestFirstShardIsRandomAndRotates(t *testing.T) {
 			firsts[b.s.first] = true
 			before := b.s.first
 			_, _ = b.s.pass(b.Context())
-			require.Equal(b, (before+1)%store.SweepShards, b.s.first)
+			require.Equal(b, (before+1)%sharding.Count, b.s.first)
 		})
 	}
 	require.Greater(t, len(firsts), 10)

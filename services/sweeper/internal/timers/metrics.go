@@ -12,7 +12,6 @@ import (
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/meters"
 	"github.com/queenmq/queen/services/internal/rates"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 
@@ -74,7 +73,7 @@ func (m *metrics) gauges(meter metric.Meter) {
 		func() float64 { return float64(m.lastSleep.Load()) / float64(time.Millisecond) })
 }
 
-func (m *metrics) probed(ctx context.Context, due store.TimersDue) {
+func (m *metrics) probed(ctx context.Context, due TimersDue) {
 	m.probes.Add(ctx, 1)
 	m.dueNow.Store(int64(due.Due))
 	m.dueCapped.Store(due.Capped)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
 
 func TestTimersKeepTheirOrderThroughAnOutage(t *testing.T) {
@@ -57,14 +57,14 @@ func TestTimersKeepTheirOrderThroughAnOutage(t *testing.T) {
 
 func TestResumedTimersAreClaimedByTheirDueTime(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	s.exec(`INSERT INTO queen.log_timers (queue, timer_key, "partition", txn, message_id, payload, deliver_at, claimed_until, claim_token, attempts)
+	s := setup(t)
+	s.Exec(`INSERT INTO queen.log_timers (queue, timer_key, "partition", txn, message_id, payload, deliver_at, claimed_until, claim_token, attempts)
 		SELECT 'q', key, attempts, key, gen_random_uuid(), '1', now() - ago * interval '1 hour', now() + until::interval, token, attempts
 		FROM (VALUES ('failing', 5, '1 hour', NULL, 1), ('leased', 4, '1 hour', gen_random_uuid(), 0), ('released', 3, '1 hour', NULL, 0),
 			('expired', 2, '-1 minute', gen_random_uuid(), 0), ('waiting', 1, NULL, NULL, 0)) AS t (key, ago, until, token, attempts)`)
-	require.NoError(t, s.store.TimersResume(t.Context(), time.Hour))
+	require.NoError(t, s.calls.TimersResume(t.Context(), time.Hour))
 
-	claimed, err := s.store.TimersClaim(t.Context(), store.TimerClaim{Shards: store.Shards(0), Lease: time.Hour, Rows: 100})
+	claimed, err := s.calls.TimersClaim(t.Context(), TimerClaim{Shards: sharding.From(0), Lease: time.Hour, Rows: 100})
 	require.NoError(t, err)
 	var keys []string
 	for _, timer := range claimed {

@@ -1,4 +1,4 @@
-package store
+package timers
 
 import (
 	"context"
@@ -8,12 +8,14 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/wire"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/worker/giveway"
 )
 
-// TimerGroup is the consumer group under which timers are dead-lettered.
-const TimerGroup = "__timer__"
+// Database makes the database calls of a Sweeper. It is safe for concurrent use.
+type Database struct{ DB *pgdb.DB }
 
 // TimersDue describes when the next timer is due and how many are due now.
 type TimersDue struct {
@@ -28,7 +30,7 @@ type TimersDue struct {
 
 // TimersDue returns when the next timer in the shards is due, and counts due timers up to limit
 // (log_timers_due_v1).
-func (s *Store) TimersDue(ctx context.Context, shards []int16, limit int) (TimersDue, error) {
+func (d Database) TimersDue(ctx context.Context, shards []int16, limit int) (TimersDue, error) {
 	var result struct {
 		Now       time.Time `json:"now"`
 		NextInMs  *int64    `json:"nextInMs"`
@@ -36,7 +38,7 @@ func (s *Store) TimersDue(ctx context.Context, shards []int16, limit int) (Timer
 		DueCapped bool      `json:"dueCapped"`
 		LateMs    int64     `json:"lateMs"`
 	}
-	err := document(ctx, sqlcall.ForAll(s.db), "probe timers", &result, `SELECT queen.log_timers_due_v1($1, NULL, $2)`, shards, limit)
+	err := sqlcall.ForAll(d.DB).Decode(ctx, "probe timers", &result, `SELECT queen.log_timers_due_v1($1, NULL, $2)`, shards, limit)
 	due := TimersDue{Now: result.Now, Due: result.Due, Capped: result.DueCapped, Late: millis(result.LateMs)}
 	if result.NextInMs != nil {
 		next := millis(*result.NextInMs)
@@ -86,7 +88,7 @@ type TimerClaim struct {
 //
 // It finds partitions by their earliest due timers in the shards, and takes the first timers of each.
 // It passes over a partition whose first timer is locked, claimed or in a backoff.
-func (s *Store) TimersClaim(ctx context.Context, c TimerClaim) (claimed []ClaimedTimer, err error) {
+func (d Database) TimersClaim(ctx context.Context, c TimerClaim) ([]ClaimedTimer, error) {
 	const call = `SELECT r_tenant, r_queue, r_timer_key, r_partition, r_txn, r_message_id, r_payload, r_payload_zstd, r_encrypted,
 		COALESCE(r_producer_sub, ''), r_attempts, r_late_ms, r_token, COALESCE(r_key_id, ''), r_encrypts, r_headers
 		FROM queen.log_timers_claim_v2($1, NULL, $2, $3, $4)`
@@ -94,15 +96,7 @@ func (s *Store) TimersClaim(ctx context.Context, c TimerClaim) (claimed []Claime
 	if c.PerTenant > 0 {
 		perTenant = &c.PerTenant
 	}
-	err = sqlcall.ForAll(s.db).Do(ctx, "claim timers", func(ctx context.Context, conn *pgx.Conn) error {
-		rows, err := conn.Query(ctx, call, c.Shards, c.Lease.Milliseconds(), c.Rows, perTenant)
-		if err != nil {
-			return err
-		}
-		claimed, err = pgx.CollectRows(rows, scanClaim)
-		return err
-	})
-	return claimed, err
+	return sqlcall.Collect(ctx, sqlcall.ForAll(d.DB), scanClaim, "claim timers", call, c.Shards, c.Lease.Milliseconds(), c.Rows, perTenant)
 }
 
 func scanClaim(row pgx.CollectableRow) (t ClaimedTimer, err error) {
@@ -125,14 +119,14 @@ type FireSegment struct {
 	Tokens    []uuid.UUID
 }
 
-// FireVerdict is the result for the FireSegment at the same position.
+// FireResult is the result for the FireSegment at the same position.
 //
 // A segment that was not fired is stale, and none of it was written. One of its timers is no longer
 // held, an earlier timer of its partition is not delivered yet, the partition stays locked, or a timer
 // was briefly locked by another claim or request. Firing does not wait for such a timer
 // and cannot release it. Call TimersFail without a backoff to release it; otherwise it waits until
 // its lease expires.
-type FireVerdict struct {
+type FireResult struct {
 	Fired       bool
 	PartitionID uuid.UUID
 	BaseOffset  int64
@@ -142,7 +136,7 @@ type FireVerdict struct {
 // TimersFire pushes the segments and deletes their timers in one transaction (log_timers_fire_v1),
 // creating missing queues and partitions. Each segment must be for a different partition. After an
 // error nothing was written, unless Ambiguous reports otherwise.
-func (s *Store) TimersFire(ctx context.Context, segs []FireSegment) ([]FireVerdict, error) {
+func (d Database) TimersFire(ctx context.Context, segs []FireSegment) ([]FireResult, error) {
 	c := fireArguments(segs)
 	var result []struct {
 		Result      string    `json:"result"`
@@ -150,7 +144,7 @@ func (s *Store) TimersFire(ctx context.Context, segs []FireSegment) ([]FireVerdi
 		BaseOffset  int64     `json:"baseOffset"`
 		CreatedAt   time.Time `json:"createdAt"`
 	}
-	err := document(ctx, sqlcall.ForAll(s.db), "fire timers", &result, `SELECT queen.log_timers_fire_v1($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
+	err := sqlcall.ForAll(d.DB).Decode(ctx, "fire timers", &result, `SELECT queen.log_timers_fire_v1($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
 		c.tenants, c.queues, c.partitions, c.counts, c.hashes, c.blobs, c.keys, c.segments, c.tokens)
 	if err != nil {
 		return nil, err
@@ -158,9 +152,9 @@ func (s *Store) TimersFire(ctx context.Context, segs []FireSegment) ([]FireVerdi
 	if len(result) != len(segs) {
 		return nil, fmt.Errorf("fire timers: %w: %d results for %d segments", sqlcall.ErrUnreadable, len(result), len(segs))
 	}
-	results := make([]FireVerdict, len(segs))
+	results := make([]FireResult, len(segs))
 	for i, a := range result {
-		results[i] = FireVerdict{Fired: a.Result == "fired", PartitionID: a.PartitionID, BaseOffset: a.BaseOffset, CreatedAt: a.CreatedAt}
+		results[i] = FireResult{Fired: a.Result == "fired", PartitionID: a.PartitionID, BaseOffset: a.BaseOffset, CreatedAt: a.CreatedAt}
 	}
 	return results, nil
 }
@@ -219,25 +213,22 @@ type ExhaustedTimer struct {
 
 // TimersFail releases claimed timers, which become visible again after a backoff
 // (log_timers_fail_v1). Timers that the caller no longer holds are skipped.
-func (s *Store) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailure) (TimersFailed, error) {
+func (d Database) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailure) (TimersFailed, error) {
 	tenants, queues, keys := make([]uuid.UUID, len(timers)), make([]string, len(timers)), make([]string, len(timers))
 	tokens := make([]uuid.UUID, len(timers))
 	for i, t := range timers {
 		tenants[i], queues[i], keys[i], tokens[i] = t.Tenant, t.Queue, t.Key, t.Token
 	}
 	var out TimersFailed
-	err := document(ctx, sqlcall.ForAll(s.db), "give timers back", &out, `SELECT queen.log_timers_fail_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
-		tenants, queues, keys, tokens, f.Backoff.Milliseconds(), storable(f.Error), !f.Transient, f.MaxAttempts)
+	err := sqlcall.ForAll(d.DB).Decode(ctx, "give timers back", &out, `SELECT queen.log_timers_fail_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
+		tenants, queues, keys, tokens, f.Backoff.Milliseconds(), store.Storable(f.Error), !f.Transient, f.MaxAttempts)
 	return out, err
 }
 
 // TimersResume ends the leases and backoffs that end within the given time, whichever sweeper holds
 // them (log_timers_resume_v1). Timers that have used an attempt are left as they are.
-func (s *Store) TimersResume(ctx context.Context, within time.Duration) error {
-	return sqlcall.ForAll(s.db).Do(ctx, "resume timers", func(ctx context.Context, conn *pgx.Conn) error {
-		_, err := conn.Exec(ctx, `SELECT queen.log_timers_resume_v1($1)`, within.Milliseconds())
-		return err
-	})
+func (d Database) TimersResume(ctx context.Context, within time.Duration) error {
+	return sqlcall.ForAll(d.DB).Row(ctx, "resume timers", `SELECT FROM queen.log_timers_resume_v1($1)`, []any{within.Milliseconds()})
 }
 
 // TimerLetter is a timer to be dead-lettered.
@@ -248,48 +239,34 @@ type TimerLetter struct {
 	KeyID   string // set if Payload is an envelope under this key
 }
 
-// TimersDeadLetter dead-letters unclaimed timers that have failed at least minAttempts times
-// (log_timers_dlq_v1). A payload that is not JSON, or that jsonb rejects, is stored in a form that
-// DecodeSnapshot reverses (invariant dead-letters-accept-any-payload).
-func (s *Store) TimersDeadLetter(ctx context.Context, timers []TimerLetter, minAttempts int) (archived, skipped int, err error) {
-	payloads := make([]string, len(timers))
-	for i := range timers {
-		payloads[i] = string(timers[i].snapshot())
-	}
-	archived, skipped, err = s.timersDeadLetter(ctx, timers, payloads, minAttempts)
-	switch {
-	case !rejectedByJSONB(err):
-		return archived, skipped, err
-	case len(timers) == 1:
-		return s.timersDeadLetter(ctx, timers, []string{string(rawForm(timers[0].Payload))}, minAttempts)
-	}
-	archived, skipped = 0, 0
-	for i := range timers { // the error does not say which payload was rejected
-		a, s, err := s.TimersDeadLetter(ctx, timers[i:i+1], minAttempts)
-		if err != nil {
-			return archived, skipped, err
-		}
-		archived, skipped = archived+a, skipped+s
-	}
-	return archived, skipped, nil
+// TimerDeadLetter dead-letters a timer with any payload (log_timers_dlq_v1). It returns false if the timer
+// is gone or claimed, or has failed fewer than minAttempts times.
+func (d Database) TimerDeadLetter(ctx context.Context, l TimerLetter, minAttempts int) (archived bool, err error) {
+	const call = `SELECT (queen.log_timers_dlq_v1(ARRAY[$1::UUID], ARRAY[$2], ARRAY[$3], ARRAY[$4::TEXT::JSONB], ARRAY[$5], $6, NULL, ARRAY[$7])
+		->> 'archived')::INT > 0`
+	err = store.WriteSnapshot(l.Payload, func(snapshot []byte) error {
+		return sqlcall.ForAll(d.DB).Row(ctx, "dead-letter timers", call,
+			[]any{l.Tenant, l.Queue, l.Key, string(snapshot), store.Storable(l.Error), minAttempts, l.KeyID}, &archived)
+	})
+	return archived, err
 }
 
-func (s *Store) timersDeadLetter(ctx context.Context, timers []TimerLetter, payloads []string, minAttempts int) (archived, skipped int, err error) {
-	tenants, queues, keys := make([]uuid.UUID, len(timers)), make([]string, len(timers)), make([]string, len(timers))
-	texts, keyIDs := make([]string, len(timers)), make([]string, len(timers))
-	for i, l := range timers {
-		tenants[i], queues[i], keys[i], texts[i], keyIDs[i] = l.Tenant, l.Queue, l.Key, storable(l.Error), l.KeyID
-	}
-	var result struct{ Archived, Skipped int }
-	err = document(ctx, sqlcall.ForAll(s.db), "dead-letter timers", &result, `SELECT queen.log_timers_dlq_v1($1, $2, $3, $4::TEXT[]::JSONB[], $5, $6, NULL, $7)`,
-		tenants, queues, keys, payloads, texts, minAttempts, keyIDs)
-	return result.Archived, result.Skipped, err
+// anotherProgram recognises brokers by their statements too, because a URL can give all services one
+// application name.
+const anotherProgram = `(a.application_name <> current_setting('application_name') OR a.query ~ 'queen\.log_(push_multi|pop|ack|transaction)')`
+
+// OthersAtWork reports whether a broker, or a session with a different application name, is running a
+// statement in the database. A role that cannot see other roles' sessions considers only its own.
+func (d Database) OthersAtWork(ctx context.Context) (busy bool, err error) {
+	err = sqlcall.ForAll(d.DB).Row(ctx, "look for others at work", giveway.Query(anotherProgram), nil, &busy)
+	return busy, err
 }
 
-// snapshot returns the payload, wrapped as {"$raw": base64} if jsonb is known to reject it.
-func (l *TimerLetter) snapshot() []byte {
-	if wire.CheckPayload(l.Payload) != nil || isRawForm(l.Payload) || !fitsJSONB(l.Payload) {
-		return rawForm(l.Payload)
-	}
-	return l.Payload
+// FireEnabled reports whether the operator's switch lets timers fire. It is on unless it is stored as off.
+func (d Database) FireEnabled(ctx context.Context) (bool, error) {
+	recorded, err := store.New(d.DB).Flags(ctx, store.FlagTimersFire)
+	enabled, ok := recorded[store.FlagTimersFire]
+	return enabled || !ok, err
 }
+
+func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }

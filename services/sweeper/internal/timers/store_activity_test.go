@@ -1,4 +1,4 @@
-package store_test
+package timers
 
 import (
 	"context"
@@ -27,7 +27,7 @@ func TestOthersAtWorkIgnoresOwnApplicationName(t *testing.T) {
 			defer cancel()
 			done := make(chan error, 1)
 			go func() {
-				done <- b.db.Do(ctx, "work", func(ctx context.Context, conn *pgx.Conn) error {
+				done <- b.DB.Do(ctx, "work", func(ctx context.Context, conn *pgx.Conn) error {
 					if _, err := conn.Exec(ctx, c.session); err != nil {
 						return err
 					}
@@ -36,9 +36,9 @@ func TestOthersAtWorkIgnoresOwnApplicationName(t *testing.T) {
 				})
 			}()
 			require.Eventually(t, func() bool {
-				return b.count(`SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'`) == 1
+				return b.Count(`SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'`) == 1
 			}, 30*time.Second, 5*time.Millisecond)
-			busy, err := b.store.OthersAtWork(t.Context())
+			busy, err := b.calls.OthersAtWork(t.Context())
 			require.NoError(t, err)
 			require.Equal(t, c.want, busy)
 			cancel()
@@ -51,12 +51,12 @@ func TestOthersAtWorkIgnoresOwnApplicationName(t *testing.T) {
 func TestOthersAtWorkIgnoresIdleSessions(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+	require.NoError(t, b.DB.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			if _, err := tx.Exec(ctx, `SET LOCAL application_name = 'other'`); err != nil {
 				return err
 			}
-			busy, err := b.store.OthersAtWork(ctx)
+			busy, err := b.calls.OthersAtWork(ctx)
 			require.False(t, busy)
 			return err
 		})

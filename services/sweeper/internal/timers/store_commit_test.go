@@ -1,4 +1,4 @@
-package store_test
+package timers
 
 import (
 	"context"
@@ -24,7 +24,7 @@ func TestWhichSweeperStepsCommitSynchronously(t *testing.T) {
 		`SELECT queen.kv_apply_v1('[]', '00000000-0000-0000-0000-000000000001')`:                "on",
 	} {
 		var inside, after string
-		require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+		require.NoError(t, b.DB.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 			err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 				if _, err := tx.Exec(ctx, call); err != nil {
 					return err

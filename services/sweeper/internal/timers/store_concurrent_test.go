@@ -1,4 +1,4 @@
-package store_test
+package timers
 
 import (
 	"context"
@@ -15,34 +15,9 @@ import (
 
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
-
-// whileRunning runs fn while the statement's transaction is open, and commits it once another
-// session waits for it.
-func (b *bench) whileRunning(statement string, fn func()) {
-	b.t.Helper()
-	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, statement); err != nil {
-				return err
-			}
-			fn()
-			return waitUntilBlocked(ctx, tx, 1)
-		})
-	}))
-}
-
-// inside runs fn while the statement's transaction is open.
-func (b *bench) inside(statement string, fn func()) {
-	b.t.Helper()
-	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			_, err := tx.Exec(ctx, statement)
-			fn()
-			return err
-		})
-	}))
-}
 
 const claimAll = `SELECT count(*) FROM queen.log_timers_claim_v2(ARRAY(SELECT g::smallint FROM generate_series(0, 63) AS g), NULL, 60000, 1000)`
 
@@ -53,17 +28,17 @@ func TestTimersClaimSkipsLockedRows(t *testing.T) {
 	for i := range 30 {
 		b.timers(schedule(fmt.Sprintf("k%02d", i), -1000, fmt.Sprintf(`,"partition":"p%d"`, i)))
 	}
-	b.inside(`SELECT queen.log_timers_apply_v1('[{"op":"cancel","queue":"q","timerKey":"k07"},`+schedule("k08", 0)+`]', '00000000-0000-0000-0000-000000000001')`, func() {
+	b.Inside(`SELECT queen.log_timers_apply_v1('[{"op":"cancel","queue":"q","timerKey":"k07"},`+schedule("k08", 0)+`]', '00000000-0000-0000-0000-000000000001')`, func() {
 		first := b.claim(10)
 		require.Len(t, first, 10)
-		b.exec(`UPDATE queen.log_timers SET claim_token = NULL, claimed_until = NULL` + ` WHERE timer_key NOT IN ('k07', 'k08')`)
+		b.Exec(`UPDATE queen.log_timers SET claim_token = NULL, claimed_until = NULL` + ` WHERE timer_key NOT IN ('k07', 'k08')`)
 		all := timerKeys(b.claim(1000))
 		require.Len(t, all, 28)
 		require.NotContains(t, all, "k07")
 		require.NotContains(t, all, "k08")
 	})
 	b.lapse()
-	b.inside(claimAll, func() { require.Empty(t, b.claim(1000), "all of it is in other hands") })
+	b.Inside(claimAll, func() { require.Empty(t, b.claim(1000), "all of it is in other hands") })
 }
 
 // Concurrent claims take disjoint sets of timers, earliest first.
@@ -75,20 +50,20 @@ func TestTimersConcurrentClaimsAreDisjoint(t *testing.T) {
 		b.spread(500)
 		claim := fmt.Sprintf(`CREATE TABLE queen.claim_%%d AS SELECT r_timer_key AS key FROM queen.log_timers_claim_v2(
 			ARRAY(SELECT g::smallint FROM generate_series(0, 63) AS g), NULL, 60000, 200, NULLIF(%d, 0))`, perTenant)
-		b.inside(fmt.Sprintf(claim, 0), func() {
-			b.inside(fmt.Sprintf(claim, 1), func() {
-				b.inside(fmt.Sprintf(claim, 2), func() {
-					b.inside(fmt.Sprintf(claim, 3), func() {})
+		b.Inside(fmt.Sprintf(claim, 0), func() {
+			b.Inside(fmt.Sprintf(claim, 1), func() {
+				b.Inside(fmt.Sprintf(claim, 2), func() {
+					b.Inside(fmt.Sprintf(claim, 3), func() {})
 				})
 			})
 		})
 		sizes := make([]int64, 4)
 		for i := range sizes {
-			sizes[i] = b.count(fmt.Sprintf(`SELECT count(*) FROM queen.claim_%d`, i))
+			sizes[i] = b.Count(fmt.Sprintf(`SELECT count(*) FROM queen.claim_%d`, i))
 			require.Positive(t, sizes[i], "claim %d", i)
 		}
 		require.EqualValues(t, 200, sizes[1])
-		require.Equal(t, b.count(`SELECT count(DISTINCT key) FROM (TABLE queen.claim_0 UNION ALL TABLE queen.claim_1 UNION ALL TABLE queen.claim_2 UNION ALL TABLE queen.claim_3) AS c`),
+		require.Equal(t, b.Count(`SELECT count(DISTINCT key) FROM (TABLE queen.claim_0 UNION ALL TABLE queen.claim_1 UNION ALL TABLE queen.claim_2 UNION ALL TABLE queen.claim_3) AS c`),
 			sizes[0]+sizes[1]+sizes[2]+sizes[3], "no timer twice")
 	}
 }
@@ -98,13 +73,13 @@ func TestTimersCancelMeetsClaim(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for op, status := range map[string]string{cancel("k"): "too_late", schedule("k", 5000): "scheduled"} {
-		b.exec(`DELETE FROM queen.log_timers`)
+		b.Exec(`DELETE FROM queen.log_timers`)
 		b.timers(schedule("k", -1000))
-		result := make(chan element, 1)
+		result := make(chan map[string]any, 1)
 		var group errgroup.Group
-		b.whileRunning(claimAll, func() {
+		b.WhileRunning(claimAll, func() {
 			group.Go(func() error {
-				all, err := b.applyTimers(t.Context(), op)
+				all, err := b.applyTimers(op)
 				if err == nil {
 					result <- all[0]
 				}
@@ -113,7 +88,7 @@ func TestTimersCancelMeetsClaim(t *testing.T) {
 		})
 		require.NoError(t, group.Wait())
 		require.Equal(t, status, (<-result)["status"], op)
-		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NOT NULL`))
+		require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NOT NULL`))
 	}
 }
 
@@ -123,7 +98,7 @@ func TestTimersTooLateHoldsNothing(t *testing.T) {
 	b := setup(t)
 	b.timers(schedule("k", -1000))
 	segs := bundled(b.claim(1))
-	b.inside(fmt.Sprintf(`SELECT queen.log_timers_apply_v1('[%s]', '%s')`, cancel("k"), store.DefaultTenant()), func() {
+	b.Inside(fmt.Sprintf(`SELECT queen.log_timers_apply_v1('[%s]', '%s')`, cancel("k"), store.DefaultTenant()), func() {
 		require.True(t, b.fire(segs...)[0].Fired)
 	})
 }
@@ -135,7 +110,7 @@ func TestTimersRescheduleMeetsFire(t *testing.T) {
 	b := setup(t)
 	b.timers(schedule("k", -1000), schedule("l", -1000, `,"partition":"p"`))
 	segs := bundled(b.claim(10))
-	b.inside(`SELECT FROM queen.log_timers WHERE timer_key = 'k' FOR UPDATE`, func() {
+	b.Inside(`SELECT FROM queen.log_timers WHERE timer_key = 'k' FOR UPDATE`, func() {
 		results := b.fire(segs...)
 		require.Equal(t, []bool{false, true}, []bool{results[0].Fired, results[1].Fired})
 	})
@@ -143,22 +118,22 @@ func TestTimersRescheduleMeetsFire(t *testing.T) {
 
 	b.lapse()
 	for _, c := range []struct{ op, status string }{{schedule("k", 60_000), "scheduled"}, {cancel("k"), "absent"}} {
-		b.exec(`DELETE FROM queen.log_timers`)
+		b.Exec(`DELETE FROM queen.log_timers`)
 		b.timers(schedule("k", -1000))
 		claimed := b.claim(1)
 		fire := fmt.Sprintf(`SELECT queen.log_timers_fire_v1(ARRAY['%s'::uuid], ARRAY['q'], ARRAY['Default'], ARRAY[1], ARRAY['0123456789abcdef'::bytea],
 			ARRAY['k;'::bytea], ARRAY['k'], ARRAY[1], ARRAY['%s'::uuid])`, store.DefaultTenant(), claimed[0].Token)
-		result := make(chan element, 1)
+		result := make(chan map[string]any, 1)
 		var group errgroup.Group
 		if c.status == "absent" {
 			// A cancel reads the committed row, which is still claimed.
-			b.inside(fire, func() { require.Equal(t, []any{"too_late"}, statusesOf(b.timers(c.op))) })
-			require.Equal(t, []any{"absent"}, statusesOf(b.timers(c.op)))
+			b.Inside(fire, func() { require.Equal(t, "too_late", b.timers(c.op)[0]["status"]) })
+			require.Equal(t, "absent", b.timers(c.op)[0]["status"])
 			continue
 		}
-		b.whileRunning(fire, func() {
+		b.WhileRunning(fire, func() {
 			group.Go(func() error {
-				all, err := b.applyTimers(t.Context(), c.op)
+				all, err := b.applyTimers(c.op)
 				if err == nil {
 					result <- all[0]
 				}
@@ -176,18 +151,18 @@ func TestTimersFailWaits(t *testing.T) {
 	b := setup(t)
 	b.timers(schedule("k", -1000))
 	claimed := b.claim(1)
-	done := make(chan store.TimersFailed, 1)
+	done := make(chan TimersFailed, 1)
 	var group errgroup.Group
-	b.whileRunning(`UPDATE queen.log_timers SET claim_token = gen_random_uuid()`, func() {
+	b.WhileRunning(`UPDATE queen.log_timers SET claim_token = gen_random_uuid()`, func() {
 		group.Go(func() error {
-			out, err := b.store.TimersFail(t.Context(), heldOf(claimed), store.TimerFailure{MaxAttempts: 1})
+			out, err := b.calls.TimersFail(t.Context(), heldOf(claimed), TimerFailure{MaxAttempts: 1})
 			done <- out
 			return err
 		})
 	})
 	require.NoError(t, group.Wait())
 	require.Zero(t, (<-done).Failed)
-	require.Zero(t, b.count(`SELECT attempts FROM queen.log_timers`))
+	require.Zero(t, b.Count(`SELECT attempts FROM queen.log_timers`))
 }
 
 // Sweepers share a backlog and take over each other's expired leases, while requests reschedule and
@@ -232,7 +207,7 @@ func TestTimersAreDeliveredOnce(t *testing.T) {
 			if rand.IntN(3) == 0 {
 				op = cancel(name(i))
 			}
-			all, err := b.applyTimers(ctx, op)
+			all, err := b.applyTimers(op)
 			if err != nil {
 				return err
 			}
@@ -247,18 +222,18 @@ func TestTimersAreDeliveredOnce(t *testing.T) {
 	})
 	group.Go(func() error {
 		for going() {
-			if _, err := b.store.PushMulti(ctx, []store.PushSegment{fresh("q", fmt.Sprintf("p%d", rand.IntN(partitions)), 2), fresh("q", "p0", 1)}); err != nil {
+			if _, err := b.Store.PushBundle(ctx, []store.PushSegment{sqltest.Fresh("q", fmt.Sprintf("p%d", rand.IntN(partitions)), 2), sqltest.Fresh("q", "p0", 1)}, store.WaitForLocks); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
 	require.NoError(t, group.Wait())
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_timers`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_timers`))
 	const ofTimers = `substring(blob, 1, 1) IN ('k', '\xf4')` // the second begins the key of a timer that has moved
-	require.Equal(t, expected.Load(), b.count(`SELECT sum(end_offset - base_offset + 1) FROM queen.log_segments WHERE `+ofTimers))
-	require.Equal(t, expected.Load(), b.count(`SELECT sum(regexp_count(convert_from(blob, 'UTF8'), ';')) FROM queen.log_segments WHERE `+ofTimers), "frames and what they say")
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_partitions p
+	require.Equal(t, expected.Load(), b.Count(`SELECT sum(end_offset - base_offset + 1) FROM queen.log_segments WHERE `+ofTimers))
+	require.Equal(t, expected.Load(), b.Count(`SELECT sum(regexp_count(convert_from(blob, 'UTF8'), ';')) FROM queen.log_segments WHERE `+ofTimers), "frames and what they say")
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_partitions p
 		WHERE last_offset <> (SELECT COALESCE(max(end_offset), -1) FROM queen.log_segments s WHERE s.partition_id = p.id)`))
 }
 
@@ -266,28 +241,28 @@ func TestTimersAreDeliveredOnce(t *testing.T) {
 // returns how many were delivered.
 func (b *bench) sweepOnce(ctx context.Context, first int) (fired int64, err error) {
 	lease := []time.Duration{time.Millisecond, time.Minute}[rand.IntN(2)]
-	claimed, err := b.store.TimersClaim(ctx, store.TimerClaim{Shards: store.Shards(first), Lease: lease, Rows: 1 + rand.IntN(60), PerTenant: rand.IntN(12)})
+	claimed, err := b.calls.TimersClaim(ctx, TimerClaim{Shards: sharding.From(first), Lease: lease, Rows: 1 + rand.IntN(60), PerTenant: rand.IntN(12)})
 	if err != nil {
 		return 0, err
 	}
 	if rand.IntN(6) == 0 {
-		_, err := b.store.TimersFail(ctx, heldOf(claimed), store.TimerFailure{MaxAttempts: 1000})
+		_, err := b.calls.TimersFail(ctx, heldOf(claimed), TimerFailure{MaxAttempts: 1000})
 		return 0, err
 	}
 	segs := bundled(claimed)
-	results, err := b.store.TimersFire(ctx, segs)
-	var stale []store.ClaimedTimer
+	results, err := b.calls.TimersFire(ctx, segs)
+	var stale []ClaimedTimer
 	for i, v := range results {
 		if v.Fired {
 			fired += int64(len(segs[i].Keys))
 			continue
 		}
 		for k, key := range segs[i].Keys {
-			stale = append(stale, store.ClaimedTimer{TimerKey: store.TimerKey{Tenant: segs[i].Tenant, Queue: segs[i].Queue, Key: key}, Token: segs[i].Tokens[k]})
+			stale = append(stale, ClaimedTimer{TimerKey: TimerKey{Tenant: segs[i].Tenant, Queue: segs[i].Queue, Key: key}, Token: segs[i].Tokens[k]})
 		}
 	}
 	if err == nil && len(stale) > 0 {
-		_, err = b.store.TimersFail(ctx, heldOf(stale), store.TimerFailure{Transient: true, MaxAttempts: 1000})
+		_, err = b.calls.TimersFail(ctx, heldOf(stale), TimerFailure{Transient: true, MaxAttempts: 1000})
 	}
 	return fired, err
 }
@@ -308,7 +283,7 @@ func TestTimersInOppositeOrdersDoNotDeadlock(t *testing.T) {
 					}
 					ops = append(ops, op)
 				}
-				if _, err := b.applyTimers(t.Context(), ops...); err != nil {
+				if _, err := b.applyTimers(ops...); err != nil {
 					return err
 				}
 			}
@@ -318,15 +293,15 @@ func TestTimersInOppositeOrdersDoNotDeadlock(t *testing.T) {
 	for range 3 {
 		group.Go(func() error {
 			for range longtest.Pick(18, 60) {
-				claimed, err := b.store.TimersClaim(t.Context(), store.TimerClaim{Shards: store.Shards(rand.IntN(64)), Lease: time.Second, Rows: 20})
+				claimed, err := b.calls.TimersClaim(t.Context(), TimerClaim{Shards: sharding.From(rand.IntN(64)), Lease: time.Second, Rows: 20})
 				if err != nil {
 					return err
 				}
 				slices.Reverse(claimed)
 				if rand.IntN(2) == 0 {
-					_, err = b.store.TimersFail(t.Context(), heldOf(claimed), store.TimerFailure{MaxAttempts: 9})
+					_, err = b.calls.TimersFail(t.Context(), heldOf(claimed), TimerFailure{MaxAttempts: 9})
 				} else {
-					_, err = b.store.TimersFire(t.Context(), bundled(claimed))
+					_, err = b.calls.TimersFire(t.Context(), bundled(claimed))
 				}
 				if err != nil {
 					return err
@@ -342,30 +317,29 @@ func TestTimersInOppositeOrdersDoNotDeadlock(t *testing.T) {
 // later keys. A sweeper must therefore lock that row at the place of its former key.
 func TestTimersThatHaveMovedKeepTheirPlaceInTheLockOrder(t *testing.T) {
 	t.Parallel()
-	release := func(b *bench, claimed []store.ClaimedTimer) (int, error) {
-		out, err := b.store.TimersFail(b.t.Context(), heldOf(claimed), store.TimerFailure{MaxAttempts: 9})
+	release := func(b *bench, claimed []ClaimedTimer) (int, error) {
+		out, err := b.calls.TimersFail(b.T.Context(), heldOf(claimed), TimerFailure{MaxAttempts: 9})
 		return out.Failed, err
 	}
-	claimAgain := func(b *bench) []store.ClaimedTimer {
+	claimAgain := func(b *bench) []ClaimedTimer {
 		b.lapse()
 		return b.claim(2)
 	}
-	for name, prepare := range map[string]func(*bench, []store.ClaimedTimer) func() (int, error){
-		"release under the former key": func(b *bench, claimed []store.ClaimedTimer) func() (int, error) {
+	for name, prepare := range map[string]func(*bench, []ClaimedTimer) func() (int, error){
+		"release under the former key": func(b *bench, claimed []ClaimedTimer) func() (int, error) {
 			return func() (int, error) { return release(b, claimed) }
 		},
-		"release under the new key": func(b *bench, _ []store.ClaimedTimer) func() (int, error) {
+		"release under the new key": func(b *bench, _ []ClaimedTimer) func() (int, error) {
 			claimed := claimAgain(b)
 			return func() (int, error) { return release(b, claimed) }
 		},
-		"dead-letter": func(b *bench, _ []store.ClaimedTimer) func() (int, error) {
+		"dead-letter": func(b *bench, _ []ClaimedTimer) func() (int, error) {
 			claimed := claimAgain(b)
 			_, err := release(b, claimed)
-			require.NoError(b.t, err)
-			letters := []store.TimerLetter{{TimerKey: claimed[0].TimerKey, Payload: []byte("1")}, {TimerKey: claimed[1].TimerKey, Payload: []byte("2")}}
+			require.NoError(b.T, err)
 			return func() (int, error) {
-				archived, _, err := b.store.TimersDeadLetter(b.t.Context(), letters, 1)
-				return archived, err
+				counts, err := b.deadLetter(1, claimed[0].TimerKey, claimed[1].TimerKey)
+				return counts[0], err
 			}
 		},
 	} {
@@ -377,19 +351,19 @@ func TestTimersThatHaveMovedKeepTheirPlaceInTheLockOrder(t *testing.T) {
 			b.timers(schedule("a", 3_600_000))
 			sweep := prepare(b, claimed)
 
-			request := b.application(pgx.ReadCommitted)
-			_, err := request.Exec(t.Context(), `SELECT FROM queen.log_timers WHERE former_key = 'a' FOR UPDATE`)
-			require.NoError(t, err)
 			var group errgroup.Group
 			var handled int
-			group.Go(func() (err error) {
-				handled, err = sweep()
-				return err
+			b.InTx(func(ctx context.Context, request pgx.Tx) {
+				_, err := request.Exec(ctx, `SELECT FROM queen.log_timers WHERE former_key = 'a' FOR UPDATE`)
+				require.NoError(t, err)
+				group.Go(func() (err error) {
+					handled, err = sweep()
+					return err
+				})
+				require.NoError(t, sqltest.WaitUntilBlocked(ctx, request, 1))
+				_, err = request.Exec(ctx, `SELECT FROM queen.log_timers WHERE timer_key = 'b' FOR UPDATE NOWAIT`)
+				require.NoError(t, err, "the sweeper has locked the later key first")
 			})
-			b.waiting(1)
-			_, err = request.Exec(t.Context(), `SELECT FROM queen.log_timers WHERE timer_key = 'b' FOR UPDATE NOWAIT`)
-			require.NoError(t, err, "the sweeper has locked the later key first")
-			require.NoError(t, request.Commit(t.Context()))
 			require.NoError(t, group.Wait())
 			require.Equal(t, 2, handled)
 		})
@@ -404,7 +378,7 @@ func TestTimersOfOneKeyAreLockedOldestFirst(t *testing.T) {
 			t.Parallel()
 			const timers = 6
 			b := setup(t)
-			var claimed []store.ClaimedTimer
+			var claimed []ClaimedTimer
 			for n := 1; n <= timers; n++ { // each one makes the previous one move
 				b.timers(schedule("k", -1000))
 				b.lapse()
@@ -413,29 +387,30 @@ func TestTimersOfOneKeyAreLockedOldestFirst(t *testing.T) {
 			require.Len(t, claimed, timers)
 			slices.Reverse(claimed)
 			sweep := func() error {
-				return failure(b.store.TimersFail(t.Context(), heldOf(claimed), store.TimerFailure{MaxAttempts: 1}))
+				_, err := b.calls.TimersFail(t.Context(), heldOf(claimed), TimerFailure{MaxAttempts: 1})
+				return err
 			}
 			if deadLetter {
 				require.NoError(t, sweep())
-				var letters []store.TimerLetter
+				var keys []TimerKey
 				for _, c := range claimed {
-					letters = append(letters, store.TimerLetter{TimerKey: c.TimerKey, Payload: []byte("1")})
+					keys = append(keys, c.TimerKey)
 				}
 				sweep = func() error {
-					_, _, err := b.store.TimersDeadLetter(t.Context(), letters, 1)
+					_, err := b.deadLetter(1, keys...)
 					return err
 				}
 			}
 
-			request := b.application(pgx.ReadCommitted)
-			_, err := request.Exec(t.Context(), `SELECT FROM queen.log_timers ORDER BY created_at LIMIT 1 FOR UPDATE`)
-			require.NoError(t, err)
 			var group errgroup.Group
-			group.Go(sweep)
-			b.waiting(1)
-			_, err = request.Exec(t.Context(), `SELECT FROM queen.log_timers FOR UPDATE NOWAIT`)
-			require.NoError(t, err, "the sweeper has locked a newer timer first")
-			require.NoError(t, request.Commit(t.Context()))
+			b.InTx(func(ctx context.Context, request pgx.Tx) {
+				_, err := request.Exec(ctx, `SELECT FROM queen.log_timers ORDER BY created_at LIMIT 1 FOR UPDATE`)
+				require.NoError(t, err)
+				group.Go(sweep)
+				require.NoError(t, sqltest.WaitUntilBlocked(ctx, request, 1))
+				_, err = request.Exec(ctx, `SELECT FROM queen.log_timers FOR UPDATE NOWAIT`)
+				require.NoError(t, err, "the sweeper has locked a newer timer first")
+			})
 			require.NoError(t, group.Wait())
 		})
 	}

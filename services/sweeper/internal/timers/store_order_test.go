@@ -1,4 +1,4 @@
-package store_test
+package timers
 
 import (
 	"fmt"
@@ -9,13 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 const otherPartition = `,"partition":"other"`
 
 // drainTimers claims and fires until nothing can be claimed.
 func (b *bench) drainTimers() {
-	b.t.Helper()
+	b.T.Helper()
 	for claimed := b.claim(200); len(claimed) > 0; claimed = b.claim(200) {
 		b.fire(bundled(claimed)...)
 	}
@@ -23,8 +24,8 @@ func (b *bench) drainTimers() {
 
 // passTimers lets an interval pass for the leases, backoffs and parked timers.
 func (b *bench) passTimers(interval string) {
-	b.t.Helper()
-	b.exec(`UPDATE queen.log_timers SET claimed_until = claimed_until - $1::text::interval, updated_at = updated_at - $1::text::interval`, interval)
+	b.T.Helper()
+	b.Exec(`UPDATE queen.log_timers SET claimed_until = claimed_until - $1::text::interval, updated_at = updated_at - $1::text::interval`, interval)
 }
 
 func TestTimersWithEqualDueTimesKeepTheOrderOfTheRequest(t *testing.T) {
@@ -64,8 +65,8 @@ func TestTimersFireDoesNotOvertake(t *testing.T) {
 	b.timers(schedule("a", -3000), schedule("b", -2000), schedule("c", -1000), schedule("d", -1000))
 	claimed := b.claim(10)
 	require.False(t, b.fire(bundled(claimed[3:])...)[0].Fired, "the earlier ones are claimed")
-	b.fail(store.TimerFailure{Backoff: time.Hour, MaxAttempts: 5}, claimed[1])
-	require.False(t, b.fire(bundled([]store.ClaimedTimer{claimed[0], claimed[2]})...)[0].Fired, "one in between has failed")
+	b.fail(TimerFailure{Backoff: time.Hour, MaxAttempts: 5}, claimed[1])
+	require.False(t, b.fire(bundled([]ClaimedTimer{claimed[0], claimed[2]})...)[0].Fired, "one in between has failed")
 	b.drainTimers()
 	require.Equal(t, []string{"a"}, b.delivered())
 
@@ -82,8 +83,8 @@ func TestTimersThatHaveFailedAreTriedAgainTogether(t *testing.T) {
 	b := setup(t)
 	b.timers(schedule("a", -2000), schedule("b", -1000))
 	claimed := b.claim(10)
-	b.fail(store.TimerFailure{Backoff: time.Hour, MaxAttempts: 5}, claimed[1])
-	b.fail(store.TimerFailure{MaxAttempts: 5}, claimed[0])
+	b.fail(TimerFailure{Backoff: time.Hour, MaxAttempts: 5}, claimed[1])
+	b.fail(TimerFailure{MaxAttempts: 5}, claimed[0])
 	require.Equal(t, []string{"a", "b"}, timerKeys(b.claim(10)))
 }
 
@@ -104,13 +105,13 @@ func TestTimersOfAStuckPartitionHoldUpNoOthers(t *testing.T) {
 				b.timers(schedule("first", -3_600_000))
 				want := b.instants(0, timers+1)
 				b.timers(schedule("other", 0, otherPartition))
-				b.exec(statistics)
+				b.Exec(statistics)
 				hold := `SELECT FROM queen.log_timers` + first + ` FOR UPDATE`
 				if stick != "" {
-					b.exec(`UPDATE queen.log_timers SET ` + stick + first)
+					b.Exec(`UPDATE queen.log_timers SET ` + stick + first)
 					hold = `SELECT`
 				}
-				b.inside(hold, func() {
+				b.Inside(hold, func() {
 					require.Equal(t, []string{"other"}, timerKeys(b.claim(200)))
 					require.Empty(t, b.claim(200))
 				})
@@ -119,8 +120,8 @@ func TestTimersOfAStuckPartitionHoldUpNoOthers(t *testing.T) {
 					require.Less(t, b.rowsRead(claimAll), int64(timers/2))
 				}
 
-				b.exec(`DELETE FROM queen.log_timers WHERE timer_key = 'other'`)
-				b.exec(`UPDATE queen.log_timers SET key_id = NULL, claimed_until = NULL` + first)
+				b.Exec(`DELETE FROM queen.log_timers WHERE timer_key = 'other'`)
+				b.Exec(`UPDATE queen.log_timers SET key_id = NULL, claimed_until = NULL` + first)
 				b.passTimers("1 second")
 				b.drainTimers()
 				require.Equal(t, want, b.delivered())
@@ -141,7 +142,7 @@ func TestTimersGoOnWhenTheStuckOneLeaves(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			b.timers(schedule("a", -4000), schedule("b", -3000), schedule("c", -2000), schedule("d", -1000))
-			b.fail(store.TimerFailure{Backoff: time.Hour, MaxAttempts: 5}, b.claim(1)...)
+			b.fail(TimerFailure{Backoff: time.Hour, MaxAttempts: 5}, b.claim(1)...)
 			require.Empty(t, b.claim(10))
 			b.timers(ops...)
 			b.passTimers(fmt.Sprint(len(ops), " seconds"))
@@ -153,9 +154,9 @@ func TestTimersGoOnWhenTheStuckOneLeaves(t *testing.T) {
 func TestTimersOfALockedPartitionHoldUpNoOthers(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("q", "Default", 1))
+	b.Queued(sqltest.Fresh("q", "Default", 1))
 	b.timers(schedule("a", -2000), schedule("other", -1000, otherPartition))
-	b.inside(`SELECT FROM queen.log_partitions FOR NO KEY UPDATE`, func() {
+	b.Inside(`SELECT FROM queen.log_partitions FOR NO KEY UPDATE`, func() {
 		results := b.fire(bundled(b.claim(10))...)
 		require.Equal(t, []bool{false, true}, []bool{results[0].Fired, results[1].Fired})
 	})
@@ -170,7 +171,7 @@ func TestTimersClaimDoesNotReadTheBacklog(t *testing.T) {
 	for _, partitions := range []int{1, 5000} {
 		for _, statistics := range []string{`SELECT`, `ANALYZE queen.log_timers`} {
 			b := setup(t)
-			b.exec(statistics) // of the empty table
+			b.Exec(statistics) // of the empty table
 			b.backlog(10_000)
 			b.spread(partitions)
 			require.Less(t, b.rowsRead(strings.Replace(claimAll, "1000)", "200)", 1)), int64(2500), "%d partitions, %s", partitions, statistics)
@@ -180,16 +181,16 @@ func TestTimersClaimDoesNotReadTheBacklog(t *testing.T) {
 
 func TestTimerThatIsSetWhileItFiresIsANewOne(t *testing.T) {
 	t.Parallel()
-	for name, finish := range map[string]func(b *bench, claimed []store.ClaimedTimer){
-		"fired": func(b *bench, claimed []store.ClaimedTimer) { require.True(b.t, b.fire(bundled(claimed)...)[0].Fired) },
-		"failed": func(b *bench, claimed []store.ClaimedTimer) {
-			out := b.fail(store.TimerFailure{MaxAttempts: 1}, claimed...)
-			require.Equal(b.t, []store.ExhaustedTimer{{TimerKey: claimed[0].TimerKey, Attempts: 1}}, out.Exhausted, "under the key of the claim")
-			archived, _, err := b.store.TimersDeadLetter(b.t.Context(), []store.TimerLetter{{TimerKey: claimed[0].TimerKey, Payload: []byte("1")}}, 1)
-			require.NoError(b.t, err)
-			require.Zero(b.t, archived, "the new timer is not at fault")
+	for name, finish := range map[string]func(b *bench, claimed []ClaimedTimer){
+		"fired": func(b *bench, claimed []ClaimedTimer) { require.True(b.T, b.fire(bundled(claimed)...)[0].Fired) },
+		"failed": func(b *bench, claimed []ClaimedTimer) {
+			out := b.fail(TimerFailure{MaxAttempts: 1}, claimed...)
+			require.Equal(b.T, []ExhaustedTimer{{TimerKey: claimed[0].TimerKey, Attempts: 1}}, out.Exhausted, "under the key of the claim")
+			archived, err := b.calls.TimerDeadLetter(b.T.Context(), TimerLetter{TimerKey: claimed[0].TimerKey, Payload: []byte("1")}, 1)
+			require.NoError(b.T, err)
+			require.False(b.T, archived, "the new timer is not at fault")
 		},
-		"abandoned": func(b *bench, _ []store.ClaimedTimer) { b.lapse() },
+		"abandoned": func(b *bench, _ []ClaimedTimer) { b.lapse() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -199,18 +200,14 @@ func TestTimerThatIsSetWhileItFiresIsANewOne(t *testing.T) {
 			set := b.timers(schedule("k", 3_600_000))[0]
 			require.Equal(t, "scheduled", set["status"])
 
-			count, err := b.store.TimersCount(t.Context(), store.DefaultTenant(), "q", "")
-			require.NoError(t, err)
-			require.EqualValues(t, 1, count)
-			page, err := b.store.TimersList(t.Context(), store.DefaultTenant(), "q", "", 0)
-			require.NoError(t, err)
-			require.Len(t, object(t, page)["rows"], 1)
+			require.EqualValues(t, 1, b.Count(`SELECT queen.log_timers_count_v1($1, 'q', '')`, store.DefaultTenant()))
+			require.Len(t, b.Document(`SELECT queen.log_timers_list_v1($1, 'q')`, store.DefaultTenant())["rows"], 1)
 
 			finish(b, claimed)
 			b.drainTimers()
 			require.Len(t, b.delivered(), 1)
 			require.Equal(t, set["messageId"], b.peek("k")["messageId"])
-			require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_timers`))
+			require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.log_timers`))
 		})
 	}
 }
@@ -221,24 +218,12 @@ func TestTimersFailFindsATimerThatMovesWhileItWaits(t *testing.T) {
 	b.timers(schedule("k", -1000))
 	claimed := b.claim(1)
 	failed := make(chan int, 1)
-	b.whileRunning(fmt.Sprintf(`SELECT queen.log_timers_apply_v1('[%s]', '%s')`, schedule("k", 0), store.DefaultTenant()), func() {
+	b.WhileRunning(fmt.Sprintf(`SELECT queen.log_timers_apply_v1('[%s]', '%s')`, schedule("k", 0), store.DefaultTenant()), func() {
 		go func() {
-			out, _ := b.store.TimersFail(t.Context(), heldOf(claimed), store.TimerFailure{Transient: true, MaxAttempts: 5})
+			out, _ := b.calls.TimersFail(t.Context(), heldOf(claimed), TimerFailure{Transient: true, MaxAttempts: 5})
 			failed <- out.Failed
 		}()
 	})
 	require.Equal(t, 1, <-failed)
 	require.Len(t, b.claim(10), 2)
-}
-
-func TestTransactionCancelsATimerThatIsClaimed(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.timers(schedule("a", -2000), schedule("b", -1000))
-	claimed := b.claim(10)
-	out := b.commit(store.Transaction{Timers: list([]string{cancel("a")})})
-	require.Equal(t, []string{"cancelled"}, out.Timers.Statuses)
-	require.False(t, b.fire(bundled(claimed)...)[0].Fired)
-	b.drainTimers()
-	require.Equal(t, []string{"b"}, b.delivered())
 }

@@ -1,4 +1,4 @@
-package store_test
+package timers
 
 import (
 	"context"
@@ -12,12 +12,15 @@ import (
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
+	"github.com/queenmq/queen/services/sweeper/internal/staging"
 )
 
 // sweepBench calls what a sweeper calls. Its tests suspend someTenant.
 type sweepBench struct{ *bench }
 
-var sweepLimit = store.StagedLimit{Rows: 100, Bytes: 1 << 20}
+var sweepLimit = staging.StagedLimit{Rows: 100, Bytes: 1 << 20}
 
 // dueWork is a statement that adds n timers, schedules, staged and delayed messages, a millisecond apart and due after an interval.
 func dueWork(tenant uuid.UUID, n int, in string) string {
@@ -34,25 +37,20 @@ func dueWork(tenant uuid.UUID, n int, in string) string {
 func setupSweep(t *testing.T, rows int) sweepBench {
 	t.Helper()
 	b := sweepBench{setup(t)}
-	b.exec(dueWork(someTenant, rows, "-1 hour"))
+	b.Exec(dueWork(someTenant, rows, "-1 hour"))
 	return b
 }
 
-func (b sweepBench) suspend(tenant uuid.UUID) {
-	b.t.Helper()
-	require.NoError(b.t, b.store.SuspendTenant(b.t.Context(), tenant))
-}
-
 func (b sweepBench) resume() {
-	b.exec(`SELECT queen.tenants_resume_v1(ARRAY[$1::uuid])`, someTenant)
+	b.Exec(`SELECT queen.tenants_resume_v1(ARRAY[$1::uuid])`, someTenant)
 }
 
 // probe lets the scans advance without waiting for their interval.
-func (b sweepBench) probe() store.StagedWork {
-	b.t.Helper()
-	b.exec(`UPDATE queen.scan_starts SET advanced_at = advanced_at - INTERVAL '1 second' WHERE table_name = 'log_staged'`)
-	work, err := b.store.StagedProbe(b.t.Context())
-	require.NoError(b.t, err)
+func (b sweepBench) probe() staging.StagedWork {
+	b.T.Helper()
+	b.Exec(`UPDATE queen.scan_starts SET advanced_at = advanced_at - INTERVAL '1 second' WHERE table_name = 'log_staged'`)
+	work, err := b.staged.StagedProbe(b.T.Context())
+	require.NoError(b.T, err)
 	return work
 }
 
@@ -62,40 +60,40 @@ func (b sweepBench) advance() {
 	b.probe()
 }
 
-func (b sweepBench) read() []store.StagedRow {
-	b.t.Helper()
-	rows, _, err := b.store.StagedRead(b.t.Context(), store.Shards(0), nil, sweepLimit)
-	require.NoError(b.t, err)
+func (b sweepBench) read() []staging.StagedRow {
+	b.T.Helper()
+	rows, _, err := b.staged.StagedRead(b.T.Context(), sharding.From(0), nil, sweepLimit)
+	require.NoError(b.T, err)
 	return rows
 }
 
 // take returns how many timers, schedules, staged and delayed messages a sweeper gets, up to 100 of each.
 func (b sweepBench) take() [4]int {
-	b.t.Helper()
+	b.T.Helper()
 	staged := len(b.read())
-	promoted, err := b.store.StagedPromote(b.t.Context(), sweepLimit)
-	require.NoError(b.t, err)
-	return [4]int{len(b.claim(100)), int(b.count(`SELECT count(*) FROM queen.log_schedules_lock_due_v1(100)`)), staged, promoted}
+	promoted, err := b.staged.StagedPromote(b.T.Context(), sweepLimit)
+	require.NoError(b.T, err)
+	return [4]int{len(b.claim(100)), int(b.Count(`SELECT count(*) FROM queen.log_schedules_lock_due_v1(100)`)), staged, promoted}
 }
 
 // versions changes whenever a row of someTenant does.
 func (b sweepBench) versions() (out []string) {
 	for _, table := range []string{"log_timers", "log_schedules", "log_staged", "log_staged_delayed"} {
-		text, err := b.query(`SELECT string_agg(ctid::text, '' ORDER BY ctid) FROM queen.`+table+` WHERE tenant_id = $1`, someTenant)
-		require.NoError(b.t, err)
+		text, err := b.Query(`SELECT string_agg(ctid::text, '' ORDER BY ctid) FROM queen.`+table+` WHERE tenant_id = $1`, someTenant)
+		require.NoError(b.T, err)
 		out = append(out, text)
 	}
 	return out
 }
 
 // move stores each row as a segment.
-func (b sweepBench) move(rows []store.StagedRow) ([]store.PushVerdict, error) {
-	segs, refs := make([]store.PushSegment, len(rows)), make([][]store.StagedRef, len(rows))
+func (b sweepBench) move(rows []staging.StagedRow) ([]store.PushVerdict, error) {
+	segs, refs := make([]store.PushSegment, len(rows)), make([][]staging.StagedRef, len(rows))
 	for i, r := range rows {
-		segs[i], refs[i] = fresh(r.Queue, r.Partition, 1), []store.StagedRef{r.StagedRef}
+		segs[i], refs[i] = sqltest.Fresh(r.Queue, r.Partition, 1), []staging.StagedRef{r.StagedRef}
 		segs[i].Tenant = r.Tenant
 	}
-	return b.store.StagedMove(b.t.Context(), segs, refs, true)
+	return b.staged.StagedMove(b.T.Context(), segs, refs, true)
 }
 
 func TestSweepersPassOverASuspendedTenant(t *testing.T) {
@@ -104,14 +102,14 @@ func TestSweepersPassOverASuspendedTenant(t *testing.T) {
 		t.Run(fmt.Sprint(suspended, " suspended"), func(t *testing.T) {
 			t.Parallel()
 			b := setupSweep(t, 150)
-			b.exec(`SELECT queen.tenants_suspend_v1(ARRAY(SELECT gen_random_uuid() FROM generate_series(2, $1)), 'split')`, suspended)
-			b.suspend(someTenant)
+			b.Exec(`SELECT queen.tenants_suspend_v1(ARRAY(SELECT gen_random_uuid() FROM generate_series(2, $1)), 'split')`, suspended)
+			b.Suspend(someTenant)
 			before := b.versions()
 			require.Nil(t, b.due(10).Next)
 			require.Zero(t, b.take())
 
 			// These rows exceed a batch, which is then shared among tenants.
-			b.exec(dueWork(store.DefaultTenant(), 150, "-1 minute"))
+			b.Exec(dueWork(store.DefaultTenant(), 150, "-1 minute"))
 			require.Equal(t, 150, b.due(1000).Due)
 			for _, r := range b.read() {
 				require.Equal(t, store.DefaultTenant(), r.Tenant)
@@ -127,24 +125,24 @@ func TestSweepersLeaveWhatTheyTookBeforeASuspension(t *testing.T) {
 	b := setupSweep(t, 3)
 	claimed, staged := b.claim(2), b.read()[0]
 	first, second := claimed[:1], claimed[1:]
-	b.exec(dueWork(store.DefaultTenant(), 1, "-2 hours"))
+	b.Exec(dueWork(store.DefaultTenant(), 1, "-2 hours"))
 	other := b.claim(1)
-	b.suspend(someTenant)
+	b.Suspend(someTenant)
 	before := b.versions()
 
 	fired := b.fire(bundled(first)[0], bundled(other)[0])
 	require.Equal(t, []bool{false, true}, []bool{fired[0].Fired, fired[1].Fired})
-	require.Zero(t, b.fail(store.TimerFailure{MaxAttempts: 1}, first...).Failed)
-	require.NoError(t, b.store.TimersResume(t.Context(), time.Hour))
-	b.exec(`SELECT queen.log_timers_dlq_v1(ARRAY[$1::uuid], '{q}', '{k3}', '{1}', '{failed}', 0)`, someTenant)
+	require.Zero(t, b.fail(TimerFailure{MaxAttempts: 1}, first...).Failed)
+	require.NoError(t, b.calls.TimersResume(t.Context(), time.Hour))
+	b.Exec(`SELECT queen.log_timers_dlq_v1(ARRAY[$1::uuid], '{q}', '{k3}', '{1}', '{failed}', 0)`, someTenant)
 	moved, err := b.move(append(b.read(), staged))
 	require.NoError(t, err)
-	require.Equal(t, []store.PushStatus{store.PushQueued, store.PushStale}, []store.PushStatus{moved[0].Status, moved[1].Status})
-	stored, err := b.store.StagedDeadLetter(t.Context(), staged.StagedRef, []byte("1"), "", "failed")
+	require.Equal(t, []store.PushStatus{store.PushQueued, staging.PushStale}, []store.PushStatus{moved[0].Status, moved[1].Status})
+	stored, err := b.staged.StagedDeadLetter(t.Context(), staged.StagedRef, []byte("1"), "", "failed")
 	require.NoError(t, err)
 	require.False(t, stored)
 	require.Equal(t, before, b.versions())
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.queues WHERE tenant_id = $1`, someTenant))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.queues WHERE tenant_id = $1`, someTenant))
 
 	b.resume()
 	require.False(t, b.fire(bundled(second)...)[0].Fired, "it would overtake the first")
@@ -156,12 +154,12 @@ func TestSweepersLeaveWhatTheyTookBeforeASuspension(t *testing.T) {
 // The suspension commits after the call's own check and before that of its push.
 func TestSweepersStoreForOthersDespiteASuspensionInMidCall(t *testing.T) {
 	t.Parallel()
-	for name, call := range map[string]func(sweepBench, []store.ClaimedTimer, []store.StagedRow) error{
-		"fire": func(b sweepBench, timers []store.ClaimedTimer, _ []store.StagedRow) error {
-			_, err := b.store.TimersFire(b.t.Context(), bundled(timers))
+	for name, call := range map[string]func(sweepBench, []ClaimedTimer, []staging.StagedRow) error{
+		"fire": func(b sweepBench, timers []ClaimedTimer, _ []staging.StagedRow) error {
+			_, err := b.calls.TimersFire(b.T.Context(), bundled(timers))
 			return err
 		},
-		"move": func(b sweepBench, _ []store.ClaimedTimer, rows []store.StagedRow) error {
+		"move": func(b sweepBench, _ []ClaimedTimer, rows []staging.StagedRow) error {
 			for {
 				if _, err := b.move(rows); !sqlcall.Locked(err) {
 					return err
@@ -172,14 +170,14 @@ func TestSweepersStoreForOthersDespiteASuspensionInMidCall(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setupSweep(t, 1)
-			b.exec(dueWork(store.DefaultTenant(), 1, "-1 minute"))
+			b.Exec(dueWork(store.DefaultTenant(), 1, "-1 minute"))
 			timers, rows, done := b.claim(10), b.read(), make(chan error, 1)
-			b.whileRunning(`LOCK queen.log_partitions; SELECT queen.tenants_suspend_v1('{`+someTenant.String()+`}', 'operator')`, func() {
+			b.WhileRunning(`LOCK queen.log_partitions; SELECT queen.tenants_suspend_v1('{`+someTenant.String()+`}', 'operator')`, func() {
 				go func() { done <- call(b, timers, rows) }()
 			})
 			require.NoError(t, <-done)
-			require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_segments`))
-			require.Zero(t, b.count(`SELECT count(*) FROM queen.queues WHERE tenant_id = $1`, someTenant))
+			require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.log_segments`))
+			require.Zero(t, b.Count(`SELECT count(*) FROM queen.queues WHERE tenant_id = $1`, someTenant))
 		})
 	}
 }
@@ -192,9 +190,9 @@ func TestSweepersAreAwaitedByASuspension(t *testing.T) {
 		`log_timers_resume_v1(1)`, `log_schedules_lock_due_v1(1)`, `log_staged_promote_v1(1, 1)`, `kv_usage_step_v1('{0}')`,
 		`log_staged_dlq_v1(shard, id, '1', NULL, 'failed') FROM queen.log_staged`,
 	} {
-		b.inside("SELECT queen."+call, func() {
-			b.suspend(someTenant)
-			require.ErrorAs(t, b.store.AwaitWriters(t.Context(), []uuid.UUID{someTenant}, 0), new(*store.OpenWritersError), call)
+		b.Inside("SELECT queen."+call, func() {
+			b.Suspend(someTenant)
+			require.False(t, b.AwaitWriters(someTenant, 0), call)
 		})
 		b.resume()
 	}
@@ -204,9 +202,9 @@ func TestSweepersReportNothingOfASuspendedTenant(t *testing.T) {
 	t.Parallel()
 	b := setupSweep(t, 2)
 	b.fire(bundled(b.claim(1))...)
-	b.exec(`SELECT queen.log_staged_dlq_v1(shard, id, '1', NULL, 'failed') FROM queen.log_staged LIMIT 1`)
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group) SELECT id, 'g' FROM queen.log_partitions`)
-	b.exec(`UPDATE queen.log_schedules SET retry_at = now() WHERE schedule_key = 'k1'`)
+	b.Exec(`SELECT queen.log_staged_dlq_v1(shard, id, '1', NULL, 'failed') FROM queen.log_staged LIMIT 1`)
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group) SELECT id, 'g' FROM queen.log_partitions`)
+	b.Exec(`UPDATE queen.log_schedules SET retry_at = now() WHERE schedule_key = 'k1'`)
 	counts := []string{
 		`SELECT count(*) FROM queen.queue_backlogs_v1(10)`,
 		`SELECT count(*) FROM queen.queue_dead_letters_v1(10)`,
@@ -215,28 +213,26 @@ func TestSweepersReportNothingOfASuspendedTenant(t *testing.T) {
 		`SELECT count(*) FROM queen.kv_usage`,
 		`SELECT (queen.staging_backlog_v1(gen_random_uuid(), 1, 1) -> 'capped')::boolean::int`,
 	}
-	b.suspend(someTenant)
-	m, err := b.store.PrometheusMetrics(t.Context(), 10)
-	require.NoError(t, err)
-	require.Zero(t, m.Staging)
-	require.Equal(t, map[string]map[string]int64{"suspending": {"operator": 1}}, m.Suspended)
-	require.Equal(t, store.StagedWork{Shards: []int16{}}, b.probe())
+	b.Suspend(someTenant)
+	require.Equal(t, map[string]any{"r_staged": 0., "r_staged_seconds": 0., "r_schedule_seconds": 0.}, b.Document(`SELECT to_jsonb(queen.staging_metrics_v1(10))`))
+	require.Equal(t, map[string]any{"suspending": map[string]any{"operator": 1.}}, b.Document(`SELECT queen.suspended_counts_v1()`))
+	require.Equal(t, staging.StagedWork{Shards: []int16{}}, b.probe())
 	for _, count := range counts {
-		require.Zero(t, b.count(count), count)
+		require.Zero(t, b.Count(count), count)
 	}
 	b.resume()
 	for _, count := range counts {
-		require.Positive(t, b.count(count), count)
+		require.Positive(t, b.Count(count), count)
 	}
 }
 
 // rowsRead returns how many rows of the sweepers' tables a statement reads.
 func (b *bench) rowsRead(statement string) int64 {
-	b.t.Helper()
+	b.T.Helper()
 	const read = `SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_xact_user_tables
 		WHERE relname IN ('log_timers', 'log_schedules', 'log_staged', 'log_staged_delayed')`
 	var before, after int64
-	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+	require.NoError(b.T, b.DB.Do(b.T.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		batch := new(pgx.Batch)
 		batch.Queue(read).QueryRow(func(r pgx.Row) error { return r.Scan(&before) })
 		batch.Queue(statement)
@@ -250,15 +246,15 @@ func TestSweepersReadASuspendedBacklogOnlyOnce(t *testing.T) {
 	t.Parallel()
 	for _, statistics := range []string{`SELECT`, `ANALYZE queen.log_timers, queen.log_schedules, queen.log_staged, queen.log_staged_delayed`} {
 		b, later := setupSweep(t, 3000), uuid.New()
-		b.exec(dueWork(later, 3000, "1 hour"))
-		b.exec(statistics)
-		b.suspend(someTenant)
-		require.NoError(t, b.store.AwaitWriters(t.Context(), []uuid.UUID{someTenant}, time.Minute))
-		b.suspend(later)
+		b.Exec(dueWork(later, 3000, "1 hour"))
+		b.Exec(statistics)
+		b.Suspend(someTenant)
+		require.True(t, b.AwaitWriters(someTenant, time.Minute))
+		b.Suspend(later)
 		require.GreaterOrEqual(t, b.rowsRead(claimAll), int64(3000))
 		b.advance()
 		const shards = `ARRAY(SELECT generate_series(0, 63)::smallint)`
-		b.inside(`SELECT pg_advisory_xact_lock(737005, 0)`, func() { // keeps the hourly reading out of the counts
+		b.Inside(`SELECT pg_advisory_xact_lock(737005, 0)`, func() { // keeps the hourly reading out of the counts
 			for _, call := range []string{
 				`log_timers_due_v1(` + shards + `)`, `log_timers_claim_v2(` + shards + `)`, `log_timers_claim_v2(` + shards + `, p_per_tenant => 1)`,
 				`log_staged_probe_v1()`, `log_staged_read_v2(` + shards + `, 10, 1000, NULL, NULL, NULL)`, `log_staged_promote_v1(10, 1000)`,
@@ -276,13 +272,13 @@ func TestSweepersFindRowsBehindTheStartOfAScan(t *testing.T) {
 	t.Parallel()
 	for name, add := range map[string]func(b sweepBench){
 		"resumed": sweepBench.resume,
-		"overdue": func(b sweepBench) { b.exec(dueWork(store.DefaultTenant(), 2, "-100 years")) },
+		"overdue": func(b sweepBench) { b.Exec(dueWork(store.DefaultTenant(), 2, "-100 years")) },
 		"committed late": func(b sweepBench) {
-			b.inside(dueWork(store.DefaultTenant(), 2, "0"), func() {
+			b.Inside(dueWork(store.DefaultTenant(), 2, "0"), func() {
 				newer := uuid.New()
-				b.suspend(newer)
-				b.exec(dueWork(newer, 1, "0"))
-				b.exec(`SELECT pg_sleep(1.1)`) // a start stays a second behind the clock
+				b.Suspend(newer)
+				b.Exec(dueWork(newer, 1, "0"))
+				b.Exec(`SELECT pg_sleep(1.1)`) // a start stays a second behind the clock
 				for range 3 {
 					b.probe()
 				}
@@ -293,9 +289,9 @@ func TestSweepersFindRowsBehindTheStartOfAScan(t *testing.T) {
 			t.Run(fmt.Sprint(name, probes), func(t *testing.T) {
 				t.Parallel()
 				b := setupSweep(t, 2)
-				b.suspend(someTenant)
-				require.NoError(t, b.store.AwaitWriters(t.Context(), []uuid.UUID{someTenant}, time.Minute))
-				b.suspend(uuid.New())
+				b.Suspend(someTenant)
+				require.True(t, b.AwaitWriters(someTenant, time.Minute))
+				b.Suspend(uuid.New())
 				b.advance()
 				add(b)
 				for range probes {
@@ -317,11 +313,11 @@ func TestSweepersIgnoreStartsFromAnotherTimeOrServer(t *testing.T) {
 	} {
 		for advances := range 2 {
 			b := setupSweep(t, 2)
-			b.suspend(uuid.New())
+			b.Suspend(uuid.New())
 			b.advance()
-			b.exec(passAllRows)
+			b.Exec(passAllRows)
 			require.Zero(t, b.take())
-			b.exec(`UPDATE queen.scan_starts SET ` + change)
+			b.Exec(`UPDATE queen.scan_starts SET ` + change)
 			for range advances {
 				b.advance()
 			}
@@ -333,9 +329,9 @@ func TestSweepersIgnoreStartsFromAnotherTimeOrServer(t *testing.T) {
 func TestSweepersReadAShardFromItsBeginningEveryMinute(t *testing.T) {
 	t.Parallel()
 	b := setupSweep(t, 1000)
-	b.suspend(uuid.New())
+	b.Suspend(uuid.New())
 	b.advance()
-	b.exec(passAllRows + `, advanced_at = now() - INTERVAL '4 minutes'`)
+	b.Exec(passAllRows + `, advanced_at = now() - INTERVAL '4 minutes'`)
 	require.Empty(t, b.claim(1))
 	b.probe()
 	require.NotEmpty(t, b.claim(1))
@@ -344,10 +340,10 @@ func TestSweepersReadAShardFromItsBeginningEveryMinute(t *testing.T) {
 func TestSweepersFindRowsThatCommitDuringAResume(t *testing.T) {
 	t.Parallel()
 	b := sweepBench{setup(t)}
-	b.suspend(uuid.New())
-	b.suspend(someTenant)
-	b.inside(`SELECT queen.tenants_resume_v1('{`+someTenant.String()+`}')`, func() {
-		b.exec(dueWork(someTenant, 2, "-1 hour")) // as by a transaction that the suspension was still waiting for
+	b.Suspend(uuid.New())
+	b.Suspend(someTenant)
+	b.Inside(`SELECT queen.tenants_resume_v1('{`+someTenant.String()+`}')`, func() {
+		b.Exec(dueWork(someTenant, 2, "-1 hour")) // as by a transaction that the suspension was still waiting for
 		b.advance()
 	})
 	require.Equal(t, [4]int{2, 2, 2, 2}, b.take())
@@ -358,18 +354,18 @@ func TestSweepersFindRowsWhoseWriterSawNoStarts(t *testing.T) {
 	overdue := dueWork(store.DefaultTenant(), 2, "-1 hour")
 	for name, write := range map[string]func(b sweepBench){
 		"uncommitted starts": func(b sweepBench) {
-			b.suspend(someTenant)
-			b.inside(`SELECT queen.scan_advance_v1()`, func() {
+			b.Suspend(someTenant)
+			b.Inside(`SELECT queen.scan_advance_v1()`, func() {
 				b.resume()
-				b.exec(overdue)
-				b.suspend(someTenant)
+				b.Exec(overdue)
+				b.Suspend(someTenant)
 			})
 		},
 		"old snapshot": func(b sweepBench) {
-			require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+			require.NoError(b.T, b.DB.Do(b.T.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 				_, err := conn.Exec(ctx, `BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1`)
-				require.NoError(b.t, err)
-				b.suspend(someTenant)
+				require.NoError(b.T, err)
+				b.Suspend(someTenant)
 				b.advance()
 				_, err = conn.Exec(ctx, overdue+`; COMMIT`)
 				return err
@@ -390,11 +386,11 @@ func TestSweepersThatAreDownGetNoMoreRewinds(t *testing.T) {
 	t.Parallel()
 	b := setupSweep(t, 1)
 	rewinds := func(lastStep string) int64 {
-		b.exec(`UPDATE queen.scan_starts SET advanced_at = now() - $1::text::interval`, lastStep)
-		b.exec(`UPDATE queen.log_timers SET deliver_at = deliver_at - INTERVAL '1 hour'`)
-		return b.count(`SELECT count(*) FROM queen.scan_rewinds`)
+		b.Exec(`UPDATE queen.scan_starts SET advanced_at = now() - $1::text::interval`, lastStep)
+		b.Exec(`UPDATE queen.log_timers SET deliver_at = deliver_at - INTERVAL '1 hour'`)
+		return b.Count(`SELECT count(*) FROM queen.scan_rewinds`)
 	}
-	b.suspend(uuid.New())
+	b.Suspend(uuid.New())
 	require.Zero(t, rewinds("0"), "no sweeper has run")
 	b.advance()
 	require.Zero(t, rewinds("601 seconds"))

@@ -16,11 +16,12 @@ import (
 	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/envelope"
 	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/segment"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/worker/giveway"
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
+	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
 
 const (
@@ -32,9 +33,9 @@ const (
 
 // Deps are the dependencies of a Sweeper.
 type Deps struct {
-	Store  *store.Store
+	DB     *pgdb.DB
 	Packer *segment.Packer
-	Keys   *envelope.Keyring // those that the sessions of Store declare; may be nil
+	Keys   *envelope.Keyring // those that the sessions of DB declare; may be nil
 	Hints  *Hints
 	// Announce is called for each partition after its messages are committed. It must not block and
 	// must be safe for concurrent use.
@@ -49,7 +50,7 @@ type Deps struct {
 // Sweeper runs the pass of one process. Any number of processes may do so.
 type Sweeper struct {
 	cfg       Config
-	db        database
+	db        *admission
 	announce  func(tenant uuid.UUID, queue, partition string, count int)
 	counters  *collector.Counters
 	builder   *batchBuilder
@@ -77,9 +78,11 @@ type Sweeper struct {
 }
 
 // New returns a Sweeper. It does not connect to the database.
-func New(cfg Config, deps Deps) (*Sweeper, error) { return newSweeper(cfg, deps, deps.Store) }
+func New(cfg Config, deps Deps) (*Sweeper, error) {
+	return newSweeper(cfg, deps, Database{deps.DB}, kv.Database{DB: deps.DB})
+}
 
-func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
+func newSweeper(cfg Config, deps Deps, db database, keys kv.Store) (*Sweeper, error) {
 	reader, err := segment.NewReader(PayloadMax)
 	if err != nil {
 		return nil, err
@@ -88,17 +91,17 @@ func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
 		deps.Tracers = noop.NewTracerProvider()
 	}
 	s := &Sweeper{
-		cfg: cfg, db: newAdmission(db, cfg.Parallelism), announce: deps.Announce, counters: deps.Counters, log: deps.Log, metrics: newMetrics(deps.Meter),
+		cfg: cfg, db: newAdmission(db, keys, cfg.Parallelism), announce: deps.Announce, counters: deps.Counters, log: deps.Log, metrics: newMetrics(deps.Meter),
 		builder: &batchBuilder{
 			packer: deps.Packer, reader: reader, keys: deps.Keys,
 			limit: cfg.MaxFireBytes, timeout: min(PackTimeout, cfg.Lease/4), seed: maphash.MakeSeed(),
 		},
 		tracer:    deps.Tracers.Tracer("github.com/queenmq/queen/services/sweeper/internal/timers"),
-		perTenant: timersPerTenant, hints: deps.Hints, first: rand.IntN(store.SweepShards), logLimits: map[string]*logging.Quiet{},
+		perTenant: timersPerTenant, hints: deps.Hints, first: rand.IntN(sharding.Count), logLimits: map[string]*logging.Quiet{},
 	}
 	s.others = giveway.New(yieldConfig, s.db.OthersAtWork)
 	s.switches = &switches{
-		read: s.db.KVSwitches, onChange: s.fireSwitched, log: deps.Log, errors: logging.Quiet{Every: errorLogInterval}, kick: deps.Hints.kick,
+		read: s.db.FireEnabled, onChange: s.fireSwitched, log: deps.Log, errors: logging.Quiet{Every: errorLogInterval}, kick: deps.Hints.kick,
 	}
 	s.keys = kv.New(cfg.Config, kv.Idle{After: cfg.IdleAfterPasses, Max: cfg.IdleMaxSleep},
 		kv.Deps{Store: s.db, Log: deps.Log, Meter: deps.Meter, Tracer: s.tracer, Phases: s.metrics.phases})
