@@ -333,7 +333,7 @@ test-race: libraries $(BIN)/helm ## Run every quick test with the race detector,
 # A newer planner may sort rows and evaluate conditions in a different order, which exposes
 # procedures that depend on that order by accident.
 PG_MAJOR ?= 18
-PG_TESTS ?= ./services/internal/schema ./services/internal/store ./services/broker/internal/round
+PG_TESTS ?= ./services/internal/schema ./services/internal/store ./services/broker/internal/round ./services/maintainer/internal/... ./services/sweeper/internal/...
 PG_RUN   ?= .
 
 .PHONY: test-postgres

@@ -3,7 +3,7 @@
 -- A timer is delivered exactly once because the push and the deletion of its row commit together;
 -- the dedup window plays no part. The holder of a row's claim token may fire it until
 -- claimed_until. The cost of firing grows mainly with the number of partitions (see
--- BenchmarkTimersDrain).
+-- BenchmarkDrain).
 --
 -- The timers of a suspended tenant are left as they are, claims included, and their segments are stale.
 --
