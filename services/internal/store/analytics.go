@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -99,7 +100,7 @@ func (s *Store) SystemMetrics(ctx context.Context, f TimeseriesFilter) (json.Raw
 
 // Status returns the status summary of the installation (get_status_v1).
 func (s *Store) Status(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error) {
-	return s.opening(topErrorField, "deadLetterQueue", "topErrors")(
+	return listing.TopError.Opening(s.db.Keys(), "deadLetterQueue", "topErrors")(
 		s.filtered(ctx, f.Scope, "read status", `SELECT queen.get_status_v1($1)`, f))
 }
 
@@ -111,7 +112,7 @@ func (s *Store) PartitionLiveness(ctx context.Context, f LivenessFilter) (json.R
 
 // DLQSignatures summarises the dead letters of a queue by error (get_dlq_signatures_v1).
 func (s *Store) DLQSignatures(ctx context.Context, f SignatureFilter) (json.RawMessage, error) {
-	return s.opening(signatureField, "signatures")(
+	return listing.ErrorSignature.Opening(s.db.Keys(), "signatures")(
 		s.filtered(ctx, f.Scope, "read dead letters", `SELECT queen.get_dlq_signatures_v1($1)`, f))
 }
 

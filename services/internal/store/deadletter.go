@@ -3,12 +3,10 @@ package store
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
@@ -51,7 +49,7 @@ func (s *Store) dlqSnapshot(ctx context.Context, d DeadLetter) (DLQOutcome, erro
 		return s.dlqHead(ctx, d, rawForm(d.Payload))
 	}
 	out, err := s.dlqHead(ctx, d, d.Payload)
-	if rejectedByJSONB(err) {
+	if sqlcall.UnstorableJSON(err) {
 		return s.dlqHead(ctx, d, rawForm(d.Payload))
 	}
 	return out, err
@@ -75,14 +73,6 @@ func (s *Store) dlqHead(ctx context.Context, d DeadLetter, payload []byte) (DLQO
 		return DLQOutcome{}, fmt.Errorf("dead-letter: %w: %w", sqlcall.ErrUnreadable, err)
 	}
 	return out, nil
-}
-
-// rejectedByJSONB reports whether err means that jsonb cannot hold a value: class 22 (invalid
-// JSON, bad escapes, numbers out of range), nesting too deep for the server's stack (54001), or a
-// string or document that is too large (54000).
-func rejectedByJSONB(err error) bool {
-	var pg *pgconn.PgError
-	return errors.As(err, &pg) && (strings.HasPrefix(pg.Code, "22") || strings.HasPrefix(pg.Code, "54"))
 }
 
 // Storable replaces invalid UTF-8 and removes NUL bytes, which a text column rejects.

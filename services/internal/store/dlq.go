@@ -10,7 +10,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/queenmq/queen/services/internal/envelope"
 	"github.com/queenmq/queen/services/internal/headers"
+	"github.com/queenmq/queen/services/internal/listing"
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -27,59 +30,59 @@ type DLQFilter struct {
 	After         string // the "next" of an earlier page
 }
 
-func (f DLQFilter) filters() filters {
-	out := newFilters(f.Tenant)
-	out.text("queue", f.Queue)
-	out.text("consumerGroup", f.ConsumerGroup)
-	out.text("partition", f.Partition)
-	out.instant("from", f.From)
-	out.instant("to", f.To)
-	out.text("errorContains", f.ErrorContains)
-	out.text("cause", f.Cause)
+func (f DLQFilter) filters() listing.Filters {
+	out := listing.NewFilters(f.Tenant)
+	out.Text("queue", f.Queue)
+	out.Text("consumerGroup", f.ConsumerGroup)
+	out.Text("partition", f.Partition)
+	out.Time("from", f.From)
+	out.Time("to", f.To)
+	out.Text("errorContains", f.ErrorContains)
+	out.Text("cause", f.Cause)
 	return out
 }
 
-// dlqFilters returns the filter keys of f, with what only this process can find out about encrypted errors.
-func (s *Store) dlqFilters(ctx context.Context, f DLQFilter, more func(filters)) (string, error) {
+// Argument returns the filter keys of f, with what only this process can find out about encrypted errors.
+func (f DLQFilter) Argument(ctx context.Context, db *pgdb.DB, more func(listing.Filters)) (string, error) {
 	out := f.filters()
 	if more != nil {
 		more(out)
 	}
-	if err := s.addSealedMatches(ctx, f, out); err != nil {
+	if err := f.addSealedMatches(ctx, db, out); err != nil {
 		return "", err
 	}
-	return out.json()
+	return out.JSON()
 }
 
 // DLQMessages lists dead letters, newest first (get_dlq_messages_v1). The default limit is 100. A
 // payload that jsonb could not hold is returned in its stored form, {"$raw": base64}, because the
 // original bytes could make the whole page unparsable. Encrypted payloads are decrypted.
 func (s *Store) DLQMessages(ctx context.Context, f DLQFilter) (json.RawMessage, error) {
-	body, err := s.dlqFilters(ctx, f, func(out filters) { out.page(f.Limit, f.Offset, f.After) })
+	body, err := f.Argument(ctx, s.db, func(out listing.Filters) { out.Page(f.Limit, f.Offset, f.After) })
 	if err != nil {
 		return nil, fmt.Errorf("list dead letters: %w", err)
 	}
 	doc, err := sqlcall.Within(s.db, f.Scope).JSON(ctx, "list dead letters", `SELECT queen.get_dlq_messages_v1($1)`, body)
 	if err != nil {
-		return nil, browseError(err)
+		return nil, listing.Rejection(err)
 	}
-	return s.openRows(doc, "messages")
+	return OpenRows(s.db.Keys(), doc, "messages")
 }
 
 // DLQSummary counts the dead letters that match f by queue, and the newest examine of them by cause
 // (get_dlq_summary_v1). f.Limit bounds both lists.
 func (s *Store) DLQSummary(ctx context.Context, f DLQFilter, examine int) (json.RawMessage, error) {
-	body, err := s.dlqFilters(ctx, f, nil)
+	body, err := f.Argument(ctx, s.db, nil)
 	if err != nil {
 		return nil, fmt.Errorf("summarise dead letters: %w", err)
 	}
-	return s.opening(causeField, "causes")(
+	return listing.Cause.Opening(s.db.Keys(), "causes")(
 		sqlcall.Within(s.db, f.Scope).JSON(ctx, "summarise dead letters", `SELECT queen.get_dlq_summary_v1($1, $2, $3)`, body, f.Limit, examine))
 }
 
 // DLQCount counts the dead letters that match f (get_dlq_summary_v1).
 func (s *Store) DLQCount(ctx context.Context, f DLQFilter) (n int64, err error) {
-	body, err := s.dlqFilters(ctx, f, nil)
+	body, err := f.Argument(ctx, s.db, nil)
 	if err != nil {
 		return 0, fmt.Errorf("count dead letters: %w", err)
 	}
@@ -121,7 +124,7 @@ func (s *Store) findDeadLetter(ctx context.Context, caller sqlcall.Caller, args 
 		return Letter{}, false, nil
 	}
 	if err == nil {
-		l.Payload, err = s.openSnapshot(l.Payload, sealed)
+		l.Payload, err = OpenSnapshot(s.db.Keys(), l.Payload, sealed)
 	}
 	if err == nil {
 		if l.Headers, err = headers.Parse(l.Headers); err != nil {
@@ -131,12 +134,12 @@ func (s *Store) findDeadLetter(ctx context.Context, caller sqlcall.Caller, args 
 	return l, err == nil, err
 }
 
-// openSnapshot returns the payload of a dead letter from its stored form.
-func (s *Store) openSnapshot(stored []byte, sealed bool) ([]byte, error) {
+// OpenSnapshot returns the payload of a dead letter from its stored form.
+func OpenSnapshot(keys *envelope.Keyring, stored []byte, sealed bool) ([]byte, error) {
 	if !sealed {
 		return DecodeSnapshot(restoreExponents(stored)), nil
 	}
-	payload, err := s.db.Keys().Open(nil, stored)
+	payload, err := keys.Open(nil, stored)
 	if err != nil {
 		return nil, fmt.Errorf("read dead letter: %w: %w", sqlcall.ErrUnreadable, err)
 	}
@@ -176,7 +179,7 @@ func (s *Store) DLQDeleteByID(ctx context.Context, tenant, id uuid.UUID) (n int6
 // DLQPurge deletes up to rows dead letters that match f in one transaction, and returns their
 // number (log_dlq_purge_step_v1). f must name a queue; its paging fields are ignored.
 func (s *Store) DLQPurge(ctx context.Context, f DLQFilter, rows int) (n int64, err error) {
-	body, err := s.dlqFilters(ctx, f, nil)
+	body, err := f.Argument(ctx, s.db, nil)
 	if err != nil {
 		return 0, fmt.Errorf("purge dead letters: %w", err)
 	}

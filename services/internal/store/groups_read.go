@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -39,7 +40,7 @@ func (s *Store) GroupDetails(ctx context.Context, scope sqlcall.Scope, p GroupPa
 // CursorPage lists a page of a group's positions in a queue (log_position_page_v1). An empty state
 // does not filter.
 func (s *Store) CursorPage(ctx context.Context, tenant uuid.UUID, queue, group, state string, p SortedPage) (json.RawMessage, error) {
-	return s.opening(lastErrorField, "cursors")(
+	return listing.LastError.Opening(s.db.Keys(), "cursors")(
 		sqlcall.For(s.db, tenant).JSON(ctx, "list cursors", `SELECT queen.log_position_page_v1($1, $2, $3, NULLIF($4, ''), $5, $6, NULLIF($7, ''), $8)`,
 			tenant, queue, group, state, p.Sort, p.Rank, p.After, p.Limit))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -78,7 +79,7 @@ type StuckPartition struct {
 
 // Stuck lists a group's held partitions by name (log_stuck_v1). It returns false for an unknown queue.
 func (s *Store) Stuck(ctx context.Context, f StuckFilter) (StuckPage, bool, error) {
-	doc, err := s.opening(lastErrorField, "partitions")(sqlcall.For(s.db, f.Tenant).JSON(ctx, "list stuck partitions",
+	doc, err := listing.LastError.Opening(s.db.Keys(), "partitions")(sqlcall.For(s.db, f.Tenant).JSON(ctx, "list stuck partitions",
 		`SELECT queen.log_stuck_v1($1, $2, $3, NULLIF($4, ''), NULLIF($5, ''), NULLIF($6, ''), $7, $8)`,
 		f.Group, f.Queue, f.Tenant, f.State, f.Partition, f.After, f.Limit, f.Offset))
 	if doc == nil || err != nil {

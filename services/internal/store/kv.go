@@ -68,7 +68,7 @@ func (s *Store) kvOperations(ctx context.Context, call string, tenant uuid.UUID,
 	var out []byte
 	caller := sqlcall.For(s.db, tenant).ConfirmedIf(func() bool { return noWriteApplied(out) })
 	if err := caller.Row(ctx, "key/value operations", call, []any{[]byte(ops), tenant}, &out); err != nil {
-		return nil, kvError(err)
+		return nil, KVError(err)
 	}
 	return out, nil
 }
@@ -111,18 +111,18 @@ func (s *Store) KVList(ctx context.Context, tenant uuid.UUID, p KVPage) (json.Ra
 	}
 	out, err := sqlcall.For(s.db, tenant).JSON(ctx, "list keys", `SELECT queen.kv_list_v1($1, $2, $3, $4, $5, $6, $7)`,
 		tenant, p.Namespace, p.Prefix, p.After, limit, p.KeysOnly, p.IncludeExpired)
-	return out, kvError(err)
+	return out, KVError(err)
 }
 
 // KVNamespaces lists a tenant's namespaces with their row counts (kv_namespaces_v1).
 func (s *Store) KVNamespaces(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error) {
 	out, err := sqlcall.Within(s.db, scope).JSON(ctx, "list namespaces", `SELECT queen.kv_namespaces_v1($1)`, scope.Tenant)
-	return out, kvError(err)
+	return out, KVError(err)
 }
 
-// kvError converts the errors that the key/value procedures raise to *KVRequestError or *KVPreconditionError,
+// KVError converts the errors that the key/value procedures raise to *KVRequestError or *KVPreconditionError,
 // and returns other errors unchanged.
-func kvError(err error) error {
+func KVError(err error) error {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) {
 		return err
@@ -132,7 +132,7 @@ func kvError(err error) error {
 		return kvPrecondition(pg, err)
 	case (pg.Code == "22023" || pg.Code == "22001") && pg.TableName == "kv":
 		return &KVRequestError{Reason: pg.Message, Detail: pg.Detail, TooLarge: pg.Code == "22001", cause: err}
-	case rejectedByJSONB(err):
+	case sqlcall.UnstorableJSON(err):
 		return &KVRequestError{Reason: KVBadRequest, Detail: fmt.Sprintf("the operations cannot be stored as JSON: %s", pg.Message), cause: err}
 	}
 	return err

@@ -7,13 +7,15 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/queenmq/queen/services/internal/envelope"
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
-// openRows restores the data of the rows in one list of a page: it decrypts envelopes, and unwraps a payload that
+// OpenRows restores the data of the rows in one list of a page: it decrypts envelopes, and unwraps a payload that
 // was stored as {"$raw": base64} because of its many values. A row that cannot be decrypted gets an error instead.
-func (s *Store) openRows(doc json.RawMessage, list string) (json.RawMessage, error) {
+func OpenRows(keys *envelope.Keyring, doc json.RawMessage, list string) (json.RawMessage, error) {
 	if !bytes.Contains(doc, []byte(`"envelope"`)) && !bytes.Contains(doc, []byte(`"sealedError"`)) &&
 		(len(doc) <= maxValues || !bytes.Contains(doc, []byte(rawKey))) {
 		return doc, nil
@@ -27,18 +29,18 @@ func (s *Store) openRows(doc json.RawMessage, list string) (json.RawMessage, err
 	// The payloads are appended as they are, because encoding/json rejects deeply nested ones.
 	out := fmt.Appendf(nil, `{"%s":[`, list)
 	for _, row := range rows {
-		s.openRow(row)
-		errorMessageField.open(s.db.Keys(), row)
+		openRow(keys, row)
+		listing.ErrorMessage.Open(keys, row)
 		out = append(closeObject(appendMembers(append(out, '{'), row)), ',')
 	}
 	out = append(bytes.TrimSuffix(out, []byte(",")), "],"...)
 	return closeObject(appendMembers(out, page)), nil
 }
 
-func (s *Store) openRow(row map[string]json.RawMessage) {
+func openRow(keys *envelope.Keyring, row map[string]json.RawMessage) {
 	if sealed, ok := row["envelope"]; ok {
 		delete(row, "envelope")
-		if payload, err := s.db.Keys().Open(nil, sealed); err == nil {
+		if payload, err := keys.Open(nil, sealed); err == nil {
 			row["data"] = AsJSON(payload)
 		} else {
 			row["error"], _ = json.Marshal(err.Error()) //nolint:errchkjson // a string cannot fail

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -28,23 +29,23 @@ type MessageFilter struct {
 }
 
 func (f MessageFilter) json() (string, error) {
-	filters := newFilters(f.Tenant)
-	filters.text("queue", f.Queue)
-	filters.text("partition", f.Partition)
-	filters.text("namespace", f.Namespace)
-	filters.text("task", f.Task)
+	filters := listing.NewFilters(f.Tenant)
+	filters.Text("queue", f.Queue)
+	filters.Text("partition", f.Partition)
+	filters.Text("namespace", f.Namespace)
+	filters.Text("task", f.Task)
 	// There is no "failed" status: a failed message is retried or becomes a dead letter.
 	if f.Status == "failed" {
 		f.Status = "dead_letter"
 	}
-	filters.text("status", f.Status)
-	filters.instant("from", f.From)
-	filters.instant("to", f.To)
-	filters.page(f.Limit, f.Offset, f.After)
+	filters.Text("status", f.Status)
+	filters.Time("from", f.From)
+	filters.Time("to", f.To)
+	filters.Page(f.Limit, f.Offset, f.After)
 	if f.Tokens {
 		filters["tokens"] = true
 	}
-	return filters.json()
+	return filters.JSON()
 }
 
 // ListMessages lists messages, newest first, without their content (list_messages_v1). A listing
@@ -55,7 +56,7 @@ func (s *Store) ListMessages(ctx context.Context, f MessageFilter) (json.RawMess
 		return nil, fmt.Errorf("list messages: %w", err)
 	}
 	doc, err := sqlcall.Within(s.db, f.Scope).JSON(ctx, "list messages", `SELECT queen.list_messages_v1($1)`, body)
-	return doc, browseError(err)
+	return doc, listing.Rejection(err)
 }
 
 // HasUnlistedMessages reports whether the partitions that f selects retain messages that have left
@@ -119,7 +120,7 @@ func (s *Store) MessageState(ctx context.Context, tenant, partition uuid.UUID, o
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}
-	return s.opening(errorMessageField)(doc, err)
+	return listing.ErrorMessage.Opening(s.db.Keys())(doc, err)
 }
 
 // SegmentKey names one stored segment.

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
@@ -282,7 +283,7 @@ func TestThePartitionsOfAPageAreBounded(t *testing.T) {
 	require.Len(t, b.list(f).Messages, 1)
 	partitions(16384)
 	_, err := b.store.ListMessages(t.Context(), f)
-	var rejected *store.FilterError
+	var rejected *listing.FilterError
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, "more than 16384 partitions were written since the end of this time: name a queue or a partition", rejected.Text)
 	require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err))

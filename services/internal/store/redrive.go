@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/queenmq/queen/services/internal/headers"
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -21,8 +22,8 @@ type RedriveFilter struct {
 }
 
 // addKeys adds the filter keys that only a redrive has.
-func (f RedriveFilter) addKeys(out filters) {
-	out.text("toQueue", f.ToQueue)
+func (f RedriveFilter) addKeys(out listing.Filters) {
+	out.Text("toQueue", f.ToQueue)
 	if len(f.Unreadable) > 0 {
 		out["unreadable"] = f.Unreadable
 	}
@@ -40,7 +41,7 @@ type RedriveCounts struct {
 // RedriveCount counts what a filter matches (log_redrive_count_v1). It returns false for an unknown
 // queue.
 func (s *Store) RedriveCount(ctx context.Context, f RedriveFilter) (RedriveCounts, bool, error) {
-	body, err := s.dlqFilters(ctx, f.DLQFilter, f.addKeys)
+	body, err := f.Argument(ctx, s.db, f.addKeys)
 	if err != nil {
 		return RedriveCounts{}, false, fmt.Errorf("count dead letters: %w", err)
 	}
@@ -61,7 +62,7 @@ type RedrivePlan struct {
 
 // RedrivePlan chooses up to limit messages, oldest first (log_redrive_plan_v1).
 func (s *Store) RedrivePlan(ctx context.Context, f RedriveFilter, limit int) (plan RedrivePlan, err error) {
-	body, err := s.dlqFilters(ctx, f.DLQFilter, f.addKeys)
+	body, err := f.Argument(ctx, s.db, f.addKeys)
 	if err != nil {
 		return plan, fmt.Errorf("plan redrive: %w", err)
 	}
@@ -107,7 +108,7 @@ func (s *Store) RedriveRead(ctx context.Context, f RedriveFilter, messages [][]u
 			}
 			if parsed, invalid := headers.Parse(m.Headers); invalid == nil {
 				m.Headers = parsed
-				m.Payload, _ = s.openSnapshot(payload, sealed)
+				m.Payload, _ = OpenSnapshot(s.db.Keys(), payload, sealed)
 			}
 			return m, nil
 		})
@@ -119,7 +120,7 @@ func (s *Store) RedriveRead(ctx context.Context, f RedriveFilter, messages [][]u
 // RedriveDrop deletes up to rows matching dead letters whose message is already in f.ToQueue, and
 // returns their number (log_redrive_drop_v1).
 func (s *Store) RedriveDrop(ctx context.Context, f RedriveFilter, rows int) (n int64, err error) {
-	body, err := s.dlqFilters(ctx, f.DLQFilter, f.addKeys)
+	body, err := f.Argument(ctx, s.db, f.addKeys)
 	if err != nil {
 		return 0, fmt.Errorf("delete replayed dead letters: %w", err)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
@@ -19,7 +20,7 @@ func TestTheSignatureOfAnEncryptedErrorIsThatOfSQL(t *testing.T) {
 	} {
 		var signature, hidden string
 		require.NoError(t, sqlcall.ForAll(s.db).Row(t.Context(), "test", `SELECT queen.dlq_signature_v1($1), queen.hidden_error_v1('{}')`, []any{text}, &signature, &hidden))
-		require.Equal(t, signature, signatureOf(text))
+		require.Equal(t, signature, listing.Signature(text))
 		require.Equal(t, sealedErrorText, hidden)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -66,7 +67,7 @@ func (s *Store) SearchDeadLetters(ctx context.Context, f MessageFilter, transact
 	if err != nil {
 		return nil, fmt.Errorf("search dead letters: %w", err)
 	}
-	return s.opening(errorMessageField)(
+	return listing.ErrorMessage.Opening(s.db.Keys())(
 		sqlcall.Within(s.db, f.Scope).JSON(ctx, "search dead letters", `SELECT queen.log_search_dead_letters_v1($1, $2, $3)`, body, transactionIDs, limit))
 }
 

@@ -8,6 +8,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -65,7 +66,7 @@ func Snapshot(payload []byte) []byte {
 // rejects that (invariant dead-letters-accept-any-payload).
 func WriteSnapshot(payload []byte, write func(snapshot []byte) error) error {
 	err := write(Snapshot(payload))
-	if rejectedByJSONB(err) {
+	if sqlcall.UnstorableJSON(err) {
 		return write(rawForm(payload))
 	}
 	return err

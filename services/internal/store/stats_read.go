@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -95,7 +96,7 @@ func (s *Store) PartitionPage(ctx context.Context, scope sqlcall.Scope, queue, p
 
 // PartitionDetail returns a partition with the position of each group (log_partition_detail_v1).
 func (s *Store) PartitionDetail(ctx context.Context, tenant uuid.UUID, queue, partition string) (json.RawMessage, error) {
-	return s.opening(lastErrorField, "groups")(
+	return listing.LastError.Opening(s.db.Keys(), "groups")(
 		sqlcall.For(s.db, tenant).JSON(ctx, "read partition", `SELECT queen.log_partition_detail_v1($1, $2, $3)`, tenant, queue, partition))
 }
 

@@ -96,7 +96,3 @@ func (s *Store) StreamState(ctx context.Context, tenant uuid.UUID, read StateRea
 		[]any{body, tenant}, (*[]byte)(&out.JSON), &out.Code, &out.Bytes)
 	return out, err
 }
-
-// UnstorableJSON reports whether a call failed because PostgreSQL does not accept a value in its
-// request, such as JSON with \u0000, an unpaired surrogate or a huge exponent.
-func UnstorableJSON(err error) bool { return rejectedByJSONB(err) }

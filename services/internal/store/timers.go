@@ -51,11 +51,11 @@ func (s *Store) TimersApply(ctx context.Context, tenant uuid.UUID, producerSub s
 	if err != nil {
 		return TimersApplied{}, timersError(err)
 	}
-	return timersApplied(text)
+	return ParseTimersApplied(text)
 }
 
-// timersApplied extracts the statuses and the earliest delivery time from the results.
-func timersApplied(text []byte) (TimersApplied, error) {
+// ParseTimersApplied extracts the statuses and the earliest delivery time from the results.
+func ParseTimersApplied(text []byte) (TimersApplied, error) {
 	var results []struct {
 		Status    string    `json:"status"`
 		DeliverAt time.Time `json:"deliverAt"` // scheduled and rescheduled only
@@ -81,7 +81,7 @@ func timersError(err error) error {
 		return err
 	case pg.Code == "22023": // raised by the procedure or by the base64 decoder
 		return &TimersRequestError{Text: pg.Message, Hint: pg.Hint, cause: err}
-	case rejectedByJSONB(err):
+	case sqlcall.UnstorableJSON(err):
 		return &TimersRequestError{Text: "QTIMER the operations cannot be read as JSON: " + pg.Message, cause: err}
 	}
 	return err

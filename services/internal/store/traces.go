@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/envelope"
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -30,7 +31,7 @@ type Trace struct {
 // base64}, as for a dead letter. It is encrypted if the messages of its partition may be.
 func (s *Store) RecordTrace(ctx context.Context, t Trace) (json.RawMessage, error) {
 	key := s.db.Keys().Current()
-	if key == nil || !t.Secret || len(t.Data) == 0 {
+	if key == nil || !t.Secret {
 		if doc, err := s.recordClearTrace(ctx, t); key == nil || !sqlcall.MustEncrypt(err) {
 			return doc, err
 		}
@@ -38,14 +39,11 @@ func (s *Store) RecordTrace(ctx context.Context, t Trace) (json.RawMessage, erro
 	return s.recordTrace(ctx, t, key.Seal(nil, t.Data), key)
 }
 
-func (s *Store) recordClearTrace(ctx context.Context, t Trace) (json.RawMessage, error) {
-	if isRawForm(t.Data) || !fitsJSONB(t.Data) {
-		return s.recordTrace(ctx, t, rawForm(t.Data), nil)
-	}
-	doc, err := s.recordTrace(ctx, t, t.Data, nil)
-	if rejectedByJSONB(err) && uuid.Validate(t.PartitionID) == nil {
-		return s.recordTrace(ctx, t, rawForm(t.Data), nil)
-	}
+func (s *Store) recordClearTrace(ctx context.Context, t Trace) (doc json.RawMessage, err error) {
+	err = WriteSnapshot(t.Data, func(data []byte) error {
+		doc, err = s.recordTrace(ctx, t, data, nil)
+		return err
+	})
 	return doc, err
 }
 
@@ -78,15 +76,15 @@ func (s *Store) TracesByName(ctx context.Context, scope sqlcall.Scope, name stri
 // TraceNames lists trace names, most recently seen first (get_available_trace_names_v1).
 func (s *Store) TraceNames(ctx context.Context, scope sqlcall.Scope, p PageArgs) (json.RawMessage, error) {
 	doc, err := sqlcall.Within(s.db, scope).JSON(ctx, "list traces", `SELECT queen.get_available_trace_names_v1($1, $2, $3, $4)`, p.Limit, p.Offset, p.after(), scope.Tenant)
-	return doc, browseError(err)
+	return doc, listing.Rejection(err)
 }
 
 func (s *Store) traces(ctx context.Context, caller sqlcall.Caller, call string, args ...any) (json.RawMessage, error) {
 	doc, err := caller.JSON(ctx, "list traces", call, args...)
 	if err != nil {
-		return nil, browseError(err)
+		return nil, listing.Rejection(err)
 	}
-	return s.openRows(doc, "traces")
+	return OpenRows(s.db.Keys(), doc, "traces")
 }
 
 // PageArgs selects one page of a listing.

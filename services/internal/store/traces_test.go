@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -226,7 +227,7 @@ func TestInvalidPageTokensAreRejected(t *testing.T) {
 			"letters":  second(b.store.DLQMessages(t.Context(), store.DLQFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), After: mark})),
 			"messages": second(b.store.ListMessages(t.Context(), store.MessageFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), After: mark})),
 		} {
-			var rejected *store.FilterError
+			var rejected *listing.FilterError
 			require.ErrorAs(t, err, &rejected, "%s: %s", name, mark)
 			require.Equal(t, `after must be the "next" of an earlier page`, rejected.Text)
 		}

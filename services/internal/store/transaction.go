@@ -88,14 +88,14 @@ func (t *Transaction) kvOrTimerRejection(pg *pgconn.PgError) *TxRefused {
 	}
 	var kv *KVRequestError
 	switch {
-	case pg.TableName == "kv" && errors.As(kvError(pg), &kv):
+	case pg.TableName == "kv" && errors.As(KVError(pg), &kv):
 		if kv.TooLarge {
 			return &TxRefused{Reason: TxReasonTooLarge, Text: kv.Error()}
 		}
 		return &TxRefused{Reason: TxReasonBadRequest, Text: kv.Error()}
 	case pg.Routine == raisedByProcedure && pg.TableName != "log_timers":
 		return nil
-	case rejectedByJSONB(pg): // includes 22023 from the timer procedure and from the base64 decoder
+	case sqlcall.UnstorableJSON(pg): // includes 22023 from the timer procedure and from the base64 decoder
 		return &TxRefused{Reason: TxReasonBadRequest, Text: pg.Message}
 	}
 	return nil
@@ -211,7 +211,7 @@ func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResu
 	text, err := cursorsLastJSON(ctx, caller, "transaction", t.Tenant, cursors, `SELECT queen.log_transaction_wire_v1($1)`, body)
 	if err != nil {
 		var lost *KVPreconditionError
-		if errors.As(kvError(err), &lost) {
+		if errors.As(KVError(err), &lost) {
 			return TransactionResult{}, lost
 		}
 		if rejected := t.rejection(err); rejected != nil {
@@ -250,7 +250,7 @@ func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
 	result := TransactionResult{Acks: make([]AckOutcome, len(t.Acks)), KV: resp.KV}
 	if len(resp.Timers) > 0 {
 		var err error
-		if result.Timers, err = timersApplied(resp.Timers); err != nil {
+		if result.Timers, err = ParseTimersApplied(resp.Timers); err != nil {
 			return TransactionResult{}, fmt.Errorf("transaction: %w", err)
 		}
 	}

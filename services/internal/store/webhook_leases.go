@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -64,7 +65,7 @@ func (s *Store) SyncWebhooks(ctx context.Context, in *WebhookSync) (out WebhookA
 	err = sqlcall.ForAll(s.db).Row(ctx, "sync webhooks", `SELECT queen.webhooks_sync_v1($1, $2, $3, $4, $5, $6, $7)`,
 		[]any{in.Lease, in.Broker, in.NewLease, in.Takes, in.Version, in.Running, string(reports)}, &out)
 	for i := range out.Changed {
-		out.Changed[i].Status, err = s.opening(responseField, "recentErrors")(out.Changed[i].Status, err)
+		out.Changed[i].Status, err = listing.Response.Opening(s.db.Keys(), "recentErrors")(out.Changed[i].Status, err)
 	}
 	return out, err
 }

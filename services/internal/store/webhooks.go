@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -49,7 +50,7 @@ func (s *Store) PutWebhook(ctx context.Context, in WebhookWrite, limit int) (sta
 
 // openingWebhooks is opening for the responses of endpoints, in the webhooks at a path.
 func (s *Store) openingWebhooks(path ...string) func(json.RawMessage, error) (json.RawMessage, error) {
-	last, recent := s.opening(responseField, append(slices.Clip(path), "lastError")...), s.opening(responseField, append(path, "recentErrors")...)
+	last, recent := listing.Response.Opening(s.db.Keys(), append(slices.Clip(path), "lastError")...), listing.Response.Opening(s.db.Keys(), append(path, "recentErrors")...)
 	return func(doc json.RawMessage, err error) (json.RawMessage, error) { return recent(last(doc, err)) }
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/features/browse"
 	"github.com/queenmq/queen/services/broker/internal/settle"
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
@@ -164,7 +165,7 @@ func TestBrowseErrorStatuses(t *testing.T) {
 		{errors.New("boom"), "POST", "/api/v1/traces", trace, `{"error":"trace failed: boom"}`, 500},
 		{errors.New("boom"), "GET", "/api/v1/traces/names", "", `{"error":"trace lookup failed: boom"}`, 500},
 		{pgdb.ErrPool, "GET", "/api/v1/messages", "", unreachable, 503},
-		{&store.FilterError{Text: "too much"}, "GET", "/api/v1/messages", "", `{"error":"too much"}`, 400},
+		{&listing.FilterError{Text: "too much"}, "GET", "/api/v1/messages", "", `{"error":"too much"}`, 400},
 		{browse.ErrNotFound, "GET", message, "", `{"error":"Message not found"}`, 404},
 		{browse.ErrDecode, "GET", message, "", `{"error":"frame decode failed","code":"segment_corrupt"}`, 500},
 	} {

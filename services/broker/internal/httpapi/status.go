@@ -16,6 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/crosssite"
 	"github.com/queenmq/queen/services/internal/envelope"
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
@@ -58,7 +59,7 @@ func classify(err error) failure {
 		rejection *wire.RejectionError
 		code      string
 		malformed *wire.Error
-		filter    *store.FilterError
+		filter    *listing.FilterError
 		call      *dbcall.CallError
 		damaged   *deliver.DamagedError
 		denied    *auth.Error

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -48,7 +49,7 @@ func (s *Service) scan(ctx context.Context, list lister, c Criteria, limit int) 
 	}
 	for left > 0 && len(sc.kept) < limit && !sc.exhausted() {
 		rows, more, err := list(ctx, sc.last, min(left, searchRows))
-		if refused := new(store.FilterError); sc.last != nil && errors.As(err, &refused) {
+		if refused := new(listing.FilterError); sc.last != nil && errors.As(err, &refused) {
 			break // the client gets the matches so far, and the error when it continues
 		}
 		if err != nil {
