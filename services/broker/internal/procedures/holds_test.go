@@ -1,0 +1,82 @@
+package procedures_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/longtest"
+)
+
+func scopeOf(group, partition string) store.Scope {
+	return store.Scope{Tenant: store.DefaultTenant(), Queue: "q", Group: group, Partition: partition}
+}
+
+func (b *bench) hasPauses() bool {
+	b.t.Helper()
+	return b.count(`SELECT count(*) FROM queen.queues WHERE name = 'q' AND has_pauses`) == 1
+}
+
+// Each group pauses, checks the flag and resumes, while the others try to clear it.
+func TestAQueueWithAPauseAlwaysHasItsFlag(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.queued(segment("q", "p", 1))
+	var groups sync.WaitGroup
+	for n := range 3 {
+		groups.Go(func() {
+			at := scopeOf(fmt.Sprint("g", n), "p")
+			for range longtest.Pick(30, 1000) {
+				_, err := b.store.Pause(t.Context(), at, time.Time{})
+				assert.NoError(t, err)
+				assert.NoError(t, b.try(purgePauses))
+				assert.NoError(t, b.try(`SELECT 1 / has_pauses::INT FROM queen.queues WHERE name = 'q'`), "the flag is set")
+				_, err = b.store.ResumePartition(t.Context(), at)
+				assert.NoError(t, err)
+			}
+		})
+	}
+	groups.Wait()
+	require.NoError(t, b.try(purgePauses))
+	require.False(t, b.hasPauses())
+}
+
+func TestManyHaltedPartitionsAreListedAndResumedInSteps(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.queued(segment("q", "free", 1))
+	n := longtest.Pick(store.GroupStepLanes+1, 100_001)
+	b.exec(`WITH p AS (
+			INSERT INTO queen.log_partitions (queue_id, name, last_offset)
+			SELECT id, lpad(i::TEXT, 6, '0'), 0 FROM queen.queues, generate_series(1, $1) AS i RETURNING id)
+		INSERT INTO queen.log_consumers (partition_id, consumer_group, halted_offset) SELECT id, 'g', 0 FROM p`, n)
+	_, err := b.store.Pause(t.Context(), scopeOf("g", ""), time.Time{})
+	require.NoError(t, err)
+
+	page, _, err := b.store.Stuck(t.Context(), store.StuckFilter{Scope: scopeOf("g", ""), After: "000100", Limit: 1000})
+	require.NoError(t, err)
+	require.Len(t, page.Partitions, 1000)
+	require.Equal(t, []string{"000101", "001100"}, []string{page.Partitions[0].Partition, page.Next})
+
+	steps, step := 0, store.GroupStep{More: true}
+	for ; step.More; steps++ {
+		require.True(t, b.hasPauses(), "the last step ends the pause")
+		step, err = b.store.ResumeStep(t.Context(), scopeOf("g", ""), step)
+		require.NoError(t, err)
+	}
+	require.Equal(t, n/store.GroupStepLanes+1, steps)
+	var result struct{ PartitionsResumed int }
+	require.NoError(t, json.Unmarshal(step.Answer, &result))
+	require.Equal(t, n, result.PartitionsResumed)
+	require.Zero(t, b.count(`SELECT count(halted_offset) FROM queen.log_consumers`))
+	require.False(t, b.hasPauses())
+}
+
+// purgePauses is what a maintainer runs every minute.
+const purgePauses = `SELECT queen.log_purge_pauses_v1('10 minutes', 5000)::text`

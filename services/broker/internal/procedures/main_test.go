@@ -1,0 +1,140 @@
+package procedures_test
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
+)
+
+func TestMain(m *testing.M) {
+	// Every step of a property test is a database call. -rapid.checks still overrides this.
+	if err := flag.Set("rapid.checks", longtest.Pick("15", "100")); err != nil {
+		panic(err)
+	}
+	os.Exit(pgtest.Main(m))
+}
+
+// bench is one cloned database with a Store over it.
+type bench struct {
+	t     *testing.T
+	db    *pgdb.DB
+	store *store.Store
+}
+
+func setup(t *testing.T) *bench {
+	t.Helper()
+	db := pgtest.New(t)
+	b := &bench{t: t, db: db, store: store.New(db)}
+	// Most tests push to a new queue, and fail a message only to get it again or to make a dead letter.
+	b.exec(`ALTER TABLE queen.queues ALTER retry_limit SET DEFAULT 3, ALTER retry_delay SET DEFAULT 0, ALTER retry_backoff SET DEFAULT 1`)
+	return b
+}
+
+// exec runs a statement that must succeed.
+func (b *bench) exec(sql string, args ...any) {
+	b.t.Helper()
+	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+		_, err := conn.Exec(ctx, sql, args...)
+		return err
+	}))
+}
+
+// one scans the single row of a query that must succeed.
+func (b *bench) one(dest []any, sql string, args ...any) {
+	b.t.Helper()
+	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+		return conn.QueryRow(ctx, sql, args...).Scan(dest...)
+	}))
+}
+
+func (b *bench) count(sql string, args ...any) (n int64) {
+	b.t.Helper()
+	b.one([]any{&n}, sql, args...)
+	return n
+}
+
+// push pushes segments in one call, which must succeed.
+func (b *bench) push(segs ...store.PushSegment) []store.PushVerdict {
+	b.t.Helper()
+	results, err := b.store.PushBundle(b.t.Context(), segs, store.WaitForLocks)
+	require.NoError(b.t, err)
+	require.Len(b.t, results, len(segs))
+	return results
+}
+
+// queued pushes one segment that must be stored, and returns its result.
+func (b *bench) queued(seg store.PushSegment) store.PushVerdict {
+	b.t.Helper()
+	v := b.push(seg)[0]
+	require.Equal(b.t, store.PushQueued, v.Status)
+	return v
+}
+
+func (b *bench) configure(queue, options string, merge bool) map[string]any {
+	b.t.Helper()
+	doc, err := b.store.Configure(b.t.Context(), store.DefaultTenant(), queue, json.RawMessage(options), merge)
+	require.NoError(b.t, err)
+	return object(b.t, doc)
+}
+
+func object(t *testing.T, doc []byte) map[string]any {
+	t.Helper()
+	var out map[string]any
+	require.NoError(t, json.Unmarshal(doc, &out), "%s", doc)
+	return out
+}
+
+// hash returns a stand-in for the hash of transaction id n.
+func hash(n uint64) []byte {
+	return binary.BigEndian.AppendUint64(make([]byte, 8, 16), n)
+}
+
+// segment builds a segment for the default tenant with one frame per id and no dedup watermark.
+func segment(queue, partition string, ids ...uint64) store.PushSegment {
+	s := store.PushSegment{
+		Tenant: store.DefaultTenant(), Queue: queue, Partition: partition,
+		Count: len(ids), Blob: fmt.Appendf(nil, "frames %v", ids), Verified: store.VerifiedNone,
+	}
+	for _, id := range ids {
+		s.Hashes = append(s.Hashes, hash(id)...)
+	}
+	return s
+}
+
+// marked returns seg with a dedup watermark for the given partition id and window.
+func marked(seg store.PushSegment, pid uuid.UUID, mark int64, window int) store.PushSegment {
+	seg.PartitionID, seg.Verified, seg.Window = pid, mark, window
+	return seg
+}
+
+// fresh builds a segment of n frames with random ids.
+func fresh(queue, partition string, n int) store.PushSegment {
+	s := store.PushSegment{
+		Tenant: store.DefaultTenant(), Queue: queue, Partition: partition,
+		Count: n, Hashes: make([]byte, 16*n), Blob: []byte{1}, Verified: store.VerifiedNone,
+	}
+	_, _ = rand.Read(s.Hashes) // never fails
+	return s
+}
+
+// shared returns the bench with the helpers that other packages use too.
+func (b *bench) shared() *sqltest.Bench { return sqltest.On(b.t, b.db) }
+
+func (b *bench) inside(statement string, fn func()) { b.shared().Inside(statement, fn) }
+
+func (b *bench) whileRunning(statement string, fn func()) { b.shared().WhileRunning(statement, fn) }

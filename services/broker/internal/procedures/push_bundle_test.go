@@ -1,0 +1,146 @@
+package procedures_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/store"
+)
+
+// known returns seg with its partition id set.
+func known(seg store.PushSegment, pid uuid.UUID) store.PushSegment {
+	seg.PartitionID = pid
+	return seg
+}
+
+// whileHeld runs fn while another transaction holds a partition.
+func (b *bench) whileHeld(pid uuid.UUID, fn func()) {
+	b.t.Helper()
+	require.NoError(b.t, b.db.Do(b.t.Context(), "hold", func(ctx context.Context, conn *pgx.Conn) error {
+		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+			if _, err := tx.Exec(ctx, `SELECT 1 FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`, pid); err != nil {
+				return err
+			}
+			fn()
+			return nil
+		})
+	}))
+}
+
+func TestLockedPartitionDoesNotBlockItsBundle(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	held := b.queued(fresh("q", "held", 1)).PartitionID
+	for _, n := range []int{1, 2, 9} {
+		segs := []store.PushSegment{fresh("q", "held", 1)}
+		for i := 1; i < n; i++ {
+			segs = append(segs, fresh("q", fmt.Sprint("free", i), 1))
+		}
+		b.whileHeld(held, func() {
+			results, err := b.store.PushBundle(t.Context(), segs, store.SkipLocked)
+			require.NoError(t, err)
+			require.Equal(t, store.PushBusy, results[0].Status)
+			require.Equal(t, held, results[0].PartitionID)
+			for _, v := range results[1:] {
+				require.Equal(t, store.PushQueued, v.Status)
+			}
+			for i := 1; i < n; i++ {
+				segs[i].PartitionID = results[i].PartitionID
+			}
+			segs[0].PartitionID = held
+			results, err = b.store.PushBundle(t.Context(), segs, store.SkipLocked)
+			require.NoError(t, err, "by known ids")
+			require.Equal(t, store.PushBusy, results[0].Status)
+		})
+		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_segments WHERE partition_id = $1`, held), "a busy partition wrote nothing")
+	}
+}
+
+func TestALockWaitEndsTheWholeCall(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	held := b.queued(fresh("q", "held", 1)).PartitionID
+	b.whileHeld(held, func() {
+		_, err := b.store.PushBundle(t.Context(), []store.PushSegment{fresh("q", "held", 1), fresh("q", "free", 1)}, store.LockWait(time.Millisecond))
+		require.ErrorContains(t, err, "55P03")
+		require.Equal(t, sqlcall.Transient, sqlcall.Classify(err))
+		require.False(t, sqlcall.Ambiguous(err))
+	})
+	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_segments`))
+	results, err := b.store.PushBundle(t.Context(), []store.PushSegment{fresh("q", "held", 1)}, store.LockWait(time.Second))
+	require.NoError(t, err)
+	require.Equal(t, store.PushQueued, results[0].Status)
+}
+
+func TestWrongPartitionIDDoesNotRedirectPush(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	other := b.queued(fresh("q", "other", 1)).PartitionID
+	mine := b.queued(fresh("q", "mine", 1)).PartitionID
+	for _, segs := range [][]store.PushSegment{
+		{known(fresh("q", "mine", 1), other)},
+		{known(fresh("q", "mine", 1), uuid.New())},
+		{known(fresh("q", "mine", 1), other), known(fresh("q", "third", 1), mine)},
+		{known(fresh("q", "mine", 1), mine), known(fresh("q", "fourth", 1), uuid.New())},
+	} {
+		require.Equal(t, mine, b.push(segs...)[0].PartitionID)
+	}
+	require.EqualValues(t, 0, b.count(`SELECT last_offset FROM queen.log_partitions WHERE id = $1`, other))
+	require.EqualValues(t, 4, b.count(`SELECT last_offset FROM queen.log_partitions WHERE id = $1`, mine))
+}
+
+func TestSuspectsAreProbedBelowWatermark(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	pid := b.queued(segment("q", "p", 1, 2)).PartitionID // offsets 0, 1
+	b.queued(segment("q", "p", 3))
+	b.queued(segment("q", "p", 4))
+	other := b.queued(segment("q", "p2", 1)).PartitionID
+
+	suspected := func(seg store.PushSegment, mark int64, bases ...int64) store.PushSegment {
+		seg = marked(seg, pid, mark, 3600)
+		seg.Suspects = bases
+		return seg
+	}
+	v := b.push(suspected(segment("q", "p", 2, 4, 3), 3, 0, 3))[0]
+	require.Equal(t, []store.Dup{{Index: 0, Offset: 1}, {Index: 1, Offset: 3}}, v.Dups, "3 hides under the watermark and is not suspected")
+	v = b.push(marked(segment("q", "p2", 9), other, 0, 3600), suspected(segment("q", "p", 9, 2), 3, 0, 2, 77))[1]
+	require.Equal(t, []store.Dup{{Index: 1, Offset: 1}}, v.Dups, "in a bundle; a base that does not exist is no fault")
+	require.Equal(t, store.PushDuplicate, b.push(suspected(segment("q", "p", 3), 99, 0))[0].Status, "an invalid watermark: the whole window is probed")
+	require.Equal(t, store.PushQueued, b.push(suspected(segment("q", "p", 9), 3, 0, 2, 3))[0].Status)
+}
+
+// An open transaction makes old versions of the partition row accumulate. A duplicate push takes
+// the lock and writes nothing, so its reads measure the cost of locking.
+func TestPartitionLockSkipsOldRowVersions(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.queued(segment("q", "a", 1))
+	b.queued(segment("q", "b", 1))
+	b.exec(`DO $$
+	DECLARE
+		c_table CONSTANT OID := 'queen.log_partitions'::regclass;
+		v RECORD;
+		v_read BIGINT;
+	BEGIN
+		FOR i IN 1..2000 LOOP
+			UPDATE queen.log_partitions SET last_offset = last_offset;
+		END LOOP;
+		FOR v IN SELECT w.wait, l.* FROM (VALUES (0), (20)) AS w (wait), generate_series(1, 2) AS n, LATERAL (
+			SELECT array_agg(t.partition_id) AS pids, array_agg(1) AS counts, array_agg(t.hashes) AS hashes
+			FROM (SELECT * FROM queen.log_txns LIMIT n) AS t) AS l
+		LOOP
+			v_read := pg_stat_get_xact_blocks_fetched(c_table);
+			PERFORM queen.log_push_lanes_v1(v.pids, v.counts, v.hashes, NULL, v.hashes, NULL, NULL, NULL, p_wait_ms => v.wait);
+			v_read := pg_stat_get_xact_blocks_fetched(c_table) - v_read;
+			ASSERT v_read BETWEEN 1 AND 15, format('%s pages for %s partitions, waiting %s ms', v_read, cardinality(v.pids), v.wait);
+		END LOOP;
+	END $$`)
+}
