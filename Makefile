@@ -27,7 +27,7 @@ RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 # To stay under five minutes, `make test` leaves two parts to FULL=1, which CI sets: the tests of
 # single procedures and of upgrades, and the end-to-end tests that need a database of their own.
 SHORT            = $(if $(filter 1,$(FULL)),,-short)
-OMITTED_PACKAGES = $(if $(SHORT),%/services/internal/schema %/services/internal/store)
+OMITTED_PACKAGES = $(if $(SHORT),%/services/internal/schema %/services/broker/internal/procedures)
 
 # Packages whose tests run the service binaries. The test cache does not track those binaries, so
 # these always run with -count=1. They run one at a time (-p 1), because the load of one slows the
@@ -244,7 +244,7 @@ test: test-binaries ## Run the quick tests (FULL=1 adds those of the SQL and of 
 	@echo "end-to-end suite"; $(TEST_SUITES) $(SHORT)
 	$(if $(filter client-test,$(MAKECMDGOALS)),,@echo "SQS API"; $(WITH_BINARIES) $(GO_TEST) -count=1 -short $(SQS_SUITE))
 	$(if $(SHORT),,@echo "forwarding between brokers"; $(WITH_BINARIES) $(GO_TEST) -count=1 $(FORWARDING_SUITE))
-	$(if $(SHORT),@echo "make test FULL=1 also tests services/internal/schema and services/internal/store and runs the whole end-to-end suite")
+	$(if $(SHORT),@echo "make test FULL=1 also tests services/internal/schema and services/broker/internal/procedures and runs the whole end-to-end suite")
 
 .PHONY: test-cluster
 test-cluster: test-binaries ## Test several processes together: maintainers, sweepers, rolling restarts, failovers, splits, three brokers
@@ -333,7 +333,7 @@ test-race: libraries $(BIN)/helm ## Run every quick test with the race detector,
 # A newer planner may sort rows and evaluate conditions in a different order, which exposes
 # procedures that depend on that order by accident.
 PG_MAJOR ?= 18
-PG_TESTS ?= ./services/internal/schema ./services/internal/store ./services/broker/internal/round ./services/maintainer/internal/... ./services/sweeper/internal/...
+PG_TESTS ?= ./services/internal/schema ./services/broker/internal/procedures ./services/broker/internal/round ./services/maintainer/internal/... ./services/sweeper/internal/...
 PG_RUN   ?= .
 
 .PHONY: test-postgres

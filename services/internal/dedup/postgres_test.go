@@ -3,7 +3,6 @@ package dedup_test
 import (
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -23,9 +22,11 @@ import (
 
 	"github.com/queenmq/queen/services/internal/dedup"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // TestMain lowers the number of cases per property test, because each is slow. The flag
@@ -82,8 +83,7 @@ func (w *world) exec(t require.TestingT, sql string, args ...any) {
 }
 
 func (w *world) configure(t require.TestingT, queue string, window int) {
-	_, err := w.store.Configure(context.Background(), store.DefaultTenant(), queue,
-		json.RawMessage(fmt.Sprintf(`{"dedupWindowSeconds": %d}`, window)), false)
+	_, err := sqlcall.ForAll(w.db).JSON(context.Background(), "test", sqltest.ConfigureQueue, queue, fmt.Sprintf(`{"dedupWindowSeconds": %d}`, window), store.DefaultTenant())
 	require.NoError(t, err)
 }
 

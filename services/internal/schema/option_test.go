@@ -74,11 +74,7 @@ func TestReplacingOptionsResetsOnlyThoseThatTheCallerKnows(t *testing.T) {
 	through := func(call string) func(string) []byte {
 		return func(queue string) []byte { return scan[[]byte](t, db, `SELECT queen.`+call, queue, tenant) }
 	}
-	thisBuild := func(queue string) []byte {
-		doc, err := store.New(db).Configure(t.Context(), tenant, queue, nil, false)
-		require.NoError(t, err)
-		return doc
-	}
+	thisBuild := through(`configure_queue_v3($1, '{"_merge": false}', $2, NULL)`)
 	type options struct{ ExampleSize, LeaseTime, RetryMaxDelay int }
 	type result struct{ Options options }
 	decode := func(doc []byte) (r result) {

@@ -1,13 +1,10 @@
 package store
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
@@ -50,75 +47,6 @@ func (e *KVPreconditionError) Error() string { return "a required precondition w
 
 // Unwrap returns the database error.
 func (e *KVPreconditionError) Unwrap() error { return e.cause }
-
-// KVApply applies one tenant's operations atomically (kv_apply_v1). ops is a JSON array, and the
-// result is an array with one element per operation. Invalid operations return *KVRequestError, and a
-// required write that was not applied returns *KVPreconditionError.
-func (s *Store) KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
-	return s.kvOperations(ctx, `SELECT queen.kv_apply_v1($1, $2)`, tenant, ops)
-}
-
-// KVTogether is like KVApply for a batch of operations from several callers (kv_together_v1). It
-// waits only briefly for a locked key. After any error the operations must be retried one by one.
-func (s *Store) KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
-	return s.kvOperations(ctx, `SELECT queen.kv_together_v1($1, $2)`, tenant, ops)
-}
-
-func (s *Store) kvOperations(ctx context.Context, call string, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
-	var out []byte
-	caller := sqlcall.For(s.db, tenant).ConfirmedIf(func() bool { return noWriteApplied(out) })
-	if err := caller.Row(ctx, "key/value operations", call, []any{[]byte(ops), tenant}, &out); err != nil {
-		return nil, KVError(err)
-	}
-	return out, nil
-}
-
-// noWriteApplied reports whether the results include writes, and none of those was applied.
-func noWriteApplied(text []byte) (none bool) {
-	if !bytes.Contains(text, []byte(`"applied": false`)) { // saves decoding the usual result
-		return false
-	}
-	var results []struct {
-		Applied *bool `json:"applied"` // nil for a read
-	}
-	if json.Unmarshal(text, &results) != nil {
-		return true
-	}
-	for _, r := range results {
-		if r.Applied != nil && *r.Applied {
-			return false
-		}
-		none = none || r.Applied != nil
-	}
-	return none
-}
-
-// KVPage selects one page of a namespace. A zero Limit means 100.
-type KVPage struct {
-	Namespace, Prefix, After string
-	Limit                    int
-	KeysOnly, IncludeExpired bool
-	// Contains is a part of the key. The broker applies it to the pages of KVList.
-	Contains string
-}
-
-// KVList returns one page of a namespace for the console (kv_list_v1). A malformed namespace
-// returns *KVRequestError.
-func (s *Store) KVList(ctx context.Context, tenant uuid.UUID, p KVPage) (json.RawMessage, error) {
-	var limit *int
-	if p.Limit != 0 {
-		limit = &p.Limit
-	}
-	out, err := sqlcall.For(s.db, tenant).JSON(ctx, "list keys", `SELECT queen.kv_list_v1($1, $2, $3, $4, $5, $6, $7)`,
-		tenant, p.Namespace, p.Prefix, p.After, limit, p.KeysOnly, p.IncludeExpired)
-	return out, KVError(err)
-}
-
-// KVNamespaces lists a tenant's namespaces with their row counts (kv_namespaces_v1).
-func (s *Store) KVNamespaces(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error) {
-	out, err := sqlcall.Within(s.db, scope).JSON(ctx, "list namespaces", `SELECT queen.kv_namespaces_v1($1)`, scope.Tenant)
-	return out, KVError(err)
-}
 
 // KVError converts the errors that the key/value procedures raise to *KVRequestError or *KVPreconditionError,
 // and returns other errors unchanged.

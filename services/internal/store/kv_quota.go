@@ -2,36 +2,7 @@ package store
 
 import (
 	"context"
-
-	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/services/internal/sqlcall"
 )
-
-// KVQuota holds a tenant's limits and its last measured usage. A nil limit means unlimited.
-type KVQuota struct {
-	Tenant          uuid.UUID `json:"tenant"`
-	Granted         bool      `json:"granted"` // there is a quota row
-	Enabled         bool      `json:"enabled"`
-	MaxRows         *int64    `json:"maxRows"`
-	MaxBytes        *int64    `json:"maxBytes"`
-	MaxTimers       *int64    `json:"maxTimers"`
-	MaxHorizonS     *int64    `json:"maxHorizonS"` // seconds
-	MaxReadsPerSec  *int64    `json:"maxReadsPerSec"`
-	MaxWritesPerSec *int64    `json:"maxWritesPerSec"`
-	KVRows          int64     `json:"kvRows"`
-	KVBytes         int64     `json:"kvBytes"`
-	TimerRows       int64     `json:"timerRows"`
-	ComputedAtMs    int64     `json:"computedAtMs"` // Unix time of the measurement, 0 for none
-}
-
-// KVQuotas reads the quotas and usage of up to tenants tenants (kv_quota_refresh_v1). Tenants with
-// a quota come first, then those closest to a limit.
-func (s *Store) KVQuotas(ctx context.Context, tenants int) ([]KVQuota, error) {
-	var quotas []KVQuota
-	err := sqlcall.ForAll(s.db).Decode(ctx, "read quotas", &quotas, `SELECT queen.kv_quota_refresh_v1($1)`, tenants)
-	return quotas, err
-}
 
 // KVSwitches are the operator's kill switches. A switch that is not stored is on.
 type KVSwitches struct {

@@ -41,12 +41,6 @@ func (s *Store) RevokeFence(ctx context.Context, fence int64) error {
 	return sqlcall.ForAll(s.db).Row(ctx, "revoke a fence", `SELECT queen.spool_revoke_fence_v1($1)`, []any{fence}, new(bool))
 }
 
-// SpoolPosition returns how many bytes of a spool file are drained (spool_position_v1).
-func (s *Store) SpoolPosition(ctx context.Context, file uuid.UUID) (position int64, err error) {
-	err = sqlcall.ForAll(s.db).Row(ctx, "read the spool position", `SELECT queen.spool_position_v1($1)`, []any{file}, &position)
-	return position, err
-}
-
 // ErrSpoolMoved means that the drained position of a spool file is not where the caller expected.
 var ErrSpoolMoved = errors.New("the drained position has moved")
 
@@ -69,11 +63,6 @@ func (s *Store) DrainSpool(ctx context.Context, r SpoolRange, segs []PushSegment
 		return nil, fmt.Errorf("drain the spool: %w: %w", sqlcall.ErrUnreadable, err)
 	}
 	return results, nil
-}
-
-// PurgeSpool deletes the expired rows of spool files and fences (spool_purge_v1).
-func (s *Store) PurgeSpool(ctx context.Context) error {
-	return sqlcall.ForAll(s.db).Row(ctx, "purge spool rows", `SELECT queen.spool_purge_v1()`, nil, new(bool))
 }
 
 // ProbeSizes returns, for each segment, the most transaction ids that the dedup probe reads if the

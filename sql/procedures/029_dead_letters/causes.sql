@@ -6,7 +6,7 @@
 --
 -- Locks: only those of a SELECT.
 
--- Normalises an error text by replacing ids, dates and numbers with placeholders. services/internal/store does the same for encrypted ones.
+-- Normalises an error text by replacing ids, dates and numbers with placeholders. services/internal/listing does the same for encrypted ones.
 CREATE OR REPLACE FUNCTION queen.dlq_signature_v1(p_error TEXT)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE

@@ -124,7 +124,7 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 	require.Equal(t, []string{`1{"a":"b"}`, `2`}, f.consume(at, ""))
 
 	purged := must(f, func(c *entry.Call) (admin.Purged, error) { return f.admin.Purge(ctx, c, at.Queue, admin.Purge{}) })
-	require.EqualValues(t, 4, purged[store.PurgeMessages])
+	require.EqualValues(t, 4, purged[admin.PurgeMessages])
 	must(f, func(c *entry.Call) (json.RawMessage, error) { return f.admin.DeleteQueue(ctx, c, at.Queue) })
 	require.ErrorIs(t, f.as(entry.Admin, func(c *entry.Call) error { return errorOf(f.admin.Purge(ctx, c, at.Queue, admin.Purge{})) }), entry.ErrNotFound)
 

@@ -34,7 +34,7 @@ import (
 func New(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Telemetry, log *slog.Logger) (*Core, error) {
 	c := &Core{
 		Config: cfg, DB: db, Telemetry: tel, Logger: log, Keys: db.Keys(),
-		Store: store.New(db.DB), KeysStore: store.New(keysDB.DB),
+		Store: store.New(db.DB), KeysDB: keysDB,
 		IDs: produce.NewIDs(), Counters: collector.NewCounters(collector.QueuesDefault), Hub: signal.NewHub(),
 	}
 	c.Calls = dbcall.NewRecorder(c.Meter("batches"))
@@ -56,11 +56,11 @@ func New(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Telemetry
 }
 
 func (c *Core) buildLimits() {
-	c.Suspensions = limits.NewSuspensions(c.Store, c.Logger)
+	c.Suspensions = limits.NewSuspensions(limits.Database{DB: c.DB.DB}, c.Logger)
 	c.Modes = limits.NewModes(limits.ModesDeps{Store: c.Store, Meter: c.Meter("modes"), Logger: c.Logger, PopsHeld: func() { c.Pops.WakeAll() }})
 	// Quotas and switches use the main pool, so they stay current while the pool for keys is full.
-	c.Quotas = limits.NewQuotas(c.Config.KV.QuotaConfig, c.Store, c.Meter("quota"), c.Logger)
-	c.Backlog = queues.NewBacklog(c.Store, c.Meter("backlog"), c.Logger)
+	c.Quotas = limits.NewQuotas(c.Config.KV.QuotaConfig, limits.NewQuotaStore(c.DB.DB), c.Meter("quota"), c.Logger)
+	c.Backlog = queues.NewBacklog(queues.Database{DB: c.DB.DB}, c.Meter("backlog"), c.Logger)
 	c.Admission = limits.NewAdmission(c.Config.Admission, c.Meter("admission"))
 }
 
@@ -103,7 +103,7 @@ func (c *Core) buildMesh() (err error) {
 
 func (c *Core) buildCaches() (err error) {
 	cfg := c.Config
-	c.Settings = queues.NewSettings(queues.SettingsConfig{MaxAge: cfg.Engine.CacheRefresh, Key: c.Keys.Current()}, queues.DB{Pool: c.DB.DB})
+	c.Settings = queues.NewSettings(queues.SettingsConfig{MaxAge: cfg.Engine.CacheRefresh, Key: c.Keys.Current()}, queues.Database{DB: c.DB.DB})
 	c.Registry = settle.NewRegistry(settle.RegistryConfig{Bytes: int64(cfg.Engine.AckRegistryMB) << 20})
 	c.Partitions = queues.NewPartitions(queues.PartitionsDefault)
 	c.HotList = hotlist.New(cfg.Hotlist, hotlist.Deps{

@@ -44,7 +44,7 @@ type Core struct {
 	Logger    *slog.Logger
 	DB        *boot.Database
 	Store     *store.Store
-	KeysStore *store.Store // on the pool for keys and timers
+	KeysDB    *boot.Database // the pool for keys and timers
 	// Connected is set once the components that need the database have started.
 	Connected atomic.Bool
 

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
@@ -58,7 +59,7 @@ var tenant = store.DefaultTenant()
 type engine struct {
 	t      *testing.T
 	db     *pgdb.DB
-	store  *store.Store
+	store  *calls.All
 	packer *segment.Packer
 	hot    *hotlist.List
 	push   *produce.Service
@@ -117,7 +118,7 @@ type variant struct {
 
 func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engine {
 	t.Helper()
-	e := &engine{t: t, db: db, store: store.New(db), registry: settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20})}
+	e := &engine{t: t, db: db, store: calls.New(db), registry: settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20})}
 	logger := slog.New(slog.DiscardHandler)
 	packer, err := segment.NewPacker(3)
 	require.NoError(t, err)
@@ -128,21 +129,21 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	memo := queues.NewPartitions(1024)
 	hub, ids, filer := signal.NewHub(), produce.NewIDs(), settle.NewFiler(e.store, reader, logger)
 	late := settle.NewLateResolver(e.store, reader)
-	options := queues.NewSettings(queues.SettingsConfig{}, queues.DB{Pool: db})
-	e.hot = hotlist.New(brokertest.Defaults(config.Hotlist{}), hotlist.Deps{Store: hotlist.DB{Store: e.store, Pool: db}, Settings: options, Waker: hub, Meter: noop.Meter{}, Logger: logger})
+	options := queues.NewSettings(queues.SettingsConfig{}, queues.Database{DB: db})
+	e.hot = hotlist.New(brokertest.Defaults(config.Hotlist{}), hotlist.Deps{Store: hotlist.DB{Store: e.store.Store, Pool: db}, Settings: options, Waker: hub, Meter: noop.Meter{}, Logger: logger})
 	announcer := &signal.Announcer{Local: signal.Local{HotList: e.hot, Waker: hub, Partitions: memo}}
 	counters := collector.NewCounters(collector.QueuesDefault)
 	e.collector, err = collector.New(collector.Config{}, collector.Deps{
 		Store: e.store, Pool: db.Stat, Counters: counters, Meter: noop.Meter{}, Log: logger,
 	})
 	require.NoError(t, err)
-	var roundStore round.Store = round.DB{Store: e.store, Pool: db}
+	var roundStore round.Store = round.DB{Store: e.store.Store, Pool: db}
 	for _, wrap := range wraps {
 		roundStore = wrap(roundStore)
 	}
 	rounds := round.New(0, round.Deps{Store: roundStore, Admission: gate, Drained: e.hot.Drained, Meter: noop.Meter{}})
 	fuser := produce.NewFuser(produce.FuserDeps{
-		Rounds: rounds, Store: e.store, Finder: produce.Finder{DB: db, Store: e.store, Reader: reader}, Settings: options, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer,
+		Rounds: rounds, Store: e.store.Store, Finder: produce.Finder{DB: db, Store: e.store.Store, Reader: reader}, Settings: options, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer,
 		Stored: e.hot.Stored, Meter: noop.Meter{}, Logger: logger,
 	})
 	e.push = produce.New(brokertest.Defaults(config.Engine{}), produce.Deps{Fuser: fuser, Admission: gate, IDs: ids, Counters: counters, Meter: noop.Meter{}})
@@ -151,7 +152,7 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 		registry = leasesOnly{e.registry}
 	}
 	e.pop = deliver.New(brokertest.Pops(v.pops), deliver.Deps{
-		Store: deliver.DB{Store: e.store, Pool: db}, Settings: options, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Rounds: rounds, Announcer: announcer, Registry: registry, IDs: ids,
+		Store: deliver.DB{Store: e.store.Store, Pool: db}, Settings: options, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Rounds: rounds, Announcer: announcer, Registry: registry, IDs: ids,
 		Counters: counters, Meter: noop.Meter{}, Logger: logger,
 	})
 	e.ack = settle.New(settle.Config{}, settle.Deps{

@@ -316,7 +316,7 @@ func (f *fakeStore) QueueSettings(context.Context, uuid.UUID, string) (queues.St
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.settings++
-	return queues.Stored{QueueSettings: store.QueueSettings{MinPopWaitMillis: f.minWait}}, true, nil
+	return queues.Stored{QueueSettings: queues.QueueSettings{MinPopWaitMillis: f.minWait}}, true, nil
 }
 
 // SeedNext completes one of the pending pages.

@@ -33,7 +33,7 @@ type fixture struct {
 }
 
 func setup(t testing.TB, cfg config.Hotlist) *fixture {
-	b := &fixture{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}}, waker: &fakeWaker{}}
+	b := &fixture{t: t, store: &fakeStore{settings: map[string]queues.QueueSettings{}, partitions: map[string][]store.PartitionRef{}}, waker: &fakeWaker{}}
 	b.clock = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	l := New(brokertest.Defaults(cfg), Deps{
 		Store: b.store, Settings: queues.NewSettings(queues.SettingsConfig{Now: b.now}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t), Now: b.now,
@@ -192,7 +192,7 @@ func (w *fakeWaker) Wake(_ uuid.UUID, _, partition string) {
 // fakeStore returns the partitions that the test has set.
 type fakeStore struct {
 	mu         sync.Mutex
-	settings   map[string]store.QueueSettings
+	settings   map[string]queues.QueueSettings
 	fairness   queues.Fairness
 	partitions map[string][]store.PartitionRef // by queue and group
 	recent     map[string][]store.PartitionRef

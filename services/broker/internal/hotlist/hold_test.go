@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -65,7 +66,7 @@ func TestAHaltedPartitionStaysParkedUntilItIsReleased(t *testing.T) {
 		t.Run(by, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t, config.Hotlist{WindowBatch: 2})
-			b.store.settings["q"] = store.QueueSettings{WindowBuffer: 1}
+			b.store.settings["q"] = queues.QueueSettings{WindowBuffer: 1}
 			b.reseed()
 			b.Hold(tenant, "q", "p", "g", -1)
 			b.Mark(tenant, "q", "p", 5)

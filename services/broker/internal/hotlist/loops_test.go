@@ -25,7 +25,7 @@ import (
 func live(t *testing.T, cfg config.Hotlist, test func(t *testing.T, b *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		b := &fixture{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}, recent: map[string][]store.PartitionRef{}}, waker: &fakeWaker{woken: make(chan struct{}, 1)}}
+		b := &fixture{t: t, store: &fakeStore{settings: map[string]queues.QueueSettings{}, partitions: map[string][]store.PartitionRef{}, recent: map[string][]store.PartitionRef{}}, waker: &fakeWaker{woken: make(chan struct{}, 1)}}
 		l := New(brokertest.Defaults(cfg), Deps{Store: b.store, Settings: queues.NewSettings(queues.SettingsConfig{}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t)})
 		b.List = l
 		ctx, cancel := context.WithCancel(t.Context())

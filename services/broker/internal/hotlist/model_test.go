@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/queenmq/queen/services/broker/internal/config"
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
 
@@ -30,7 +30,7 @@ func (l *partition) pending() bool { return l.last() > l.committed }
 // database models the state that the list caches.
 type database struct {
 	*fixture
-	settings   store.QueueSettings
+	settings   queues.QueueSettings
 	partitions map[string]*partition
 }
 
@@ -228,7 +228,7 @@ func (m *machine) ack(t *rapid.T, name string, hinted bool) {
 
 func TestAllPartitionsAreServedAfterARescan(t *testing.T) {
 	t.Parallel()
-	for name, settings := range map[string]store.QueueSettings{"plain": plain, "windowed": windowed, "delayed": delayed, "both": both} {
+	for name, settings := range map[string]queues.QueueSettings{"plain": plain, "windowed": windowed, "delayed": delayed, "both": both} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			rapid.Check(t, func(rt *rapid.T) {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/broker/internal/queues"
 )
 
 func TestACheckoutTakesTheIdlePartitionsOfPushesLast(t *testing.T) {
@@ -35,7 +35,7 @@ func TestAPushThatIsAnnouncedDuringItsCheckoutStaysReady(t *testing.T) {
 
 func TestPushesAreNotTakenWhileTheirMessagesAreHidden(t *testing.T) {
 	t.Parallel()
-	for _, settings := range []store.QueueSettings{windowed, delayed} {
+	for _, settings := range []queues.QueueSettings{windowed, delayed} {
 		_, state := setupQueue(t, settings).Checkout(tenant, "q", "g", 1, 1, &[]Push{{"p", 1}})
 		require.Equal(t, Empty, state)
 	}

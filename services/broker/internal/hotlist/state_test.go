@@ -8,7 +8,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/queues"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (
@@ -18,13 +17,13 @@ const (
 
 // The queue configurations under test.
 var (
-	plain    = store.QueueSettings{}
-	windowed = store.QueueSettings{WindowBuffer: 5}
-	delayed  = store.QueueSettings{DelayedProcessing: 20}
-	both     = store.QueueSettings{DelayedProcessing: 20, WindowBuffer: 5}
+	plain    = queues.QueueSettings{}
+	windowed = queues.QueueSettings{WindowBuffer: 5}
+	delayed  = queues.QueueSettings{DelayedProcessing: 20}
+	both     = queues.QueueSettings{DelayedProcessing: 20, WindowBuffer: 5}
 )
 
-func setupQueue(t testing.TB, s store.QueueSettings) *fixture {
+func setupQueue(t testing.TB, s queues.QueueSettings) *fixture {
 	b := setup(t, config.Hotlist{})
 	b.store.settings["q"] = s
 	b.reseed()
@@ -66,7 +65,7 @@ func TestTransitions(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name  string
-		queue store.QueueSettings
+		queue queues.QueueSettings
 		do    func(b *fixture)
 		want  want
 	}{
@@ -241,7 +240,7 @@ func TestSkipWindowOnlyAfterTheRingHasAppliedIt(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name  string
-		queue store.QueueSettings
+		queue queues.QueueSettings
 		do    func(b *fixture)
 		want  bool
 	}{

@@ -14,7 +14,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/features/reports"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -55,56 +54,56 @@ func (readers) Namespaces(context.Context, sqlcall.Scope) (json.RawMessage, erro
 func (readers) Tasks(context.Context, sqlcall.Scope) (json.RawMessage, error) {
 	return told("tasks", nil)
 }
-func (readers) PartitionsChanged(_ context.Context, _ uuid.UUID, entries []store.ChangedEntry, floor time.Duration) (json.RawMessage, error) {
+func (readers) PartitionsChanged(_ context.Context, _ uuid.UUID, entries []reports.ChangedEntry, floor time.Duration) (json.RawMessage, error) {
 	return told("changed in "+floor.String(), entries)
 }
-func (readers) StatusQueues(_ context.Context, f store.StatusFilter) (json.RawMessage, error) {
+func (readers) StatusQueues(_ context.Context, f reports.StatusFilter) (json.RawMessage, error) {
 	f.Tenant = uuid.Nil
 	return told("queues", f)
 }
 func (readers) RefreshStatsNow(context.Context) (json.RawMessage, error) { return told("refresh", nil) }
 func (readers) PostgresStats(context.Context) (json.RawMessage, error)   { return told("postgres", nil) }
-func (readers) DLQSignatures(_ context.Context, f store.SignatureFilter) (json.RawMessage, error) {
+func (readers) DLQSignatures(_ context.Context, f reports.SignatureFilter) (json.RawMessage, error) {
 	f.Tenant = uuid.Nil
 	return told("signatures", f)
 }
-func (readers) PartitionLiveness(_ context.Context, f store.LivenessFilter) (json.RawMessage, error) {
+func (readers) PartitionLiveness(_ context.Context, f reports.LivenessFilter) (json.RawMessage, error) {
 	f.Tenant = uuid.Nil
 	return told("liveness", f)
 }
 
-func series(reader string) func(context.Context, store.TimeseriesFilter) (json.RawMessage, error) {
-	return func(_ context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
+func series(reader string) func(context.Context, reports.TimeseriesFilter) (json.RawMessage, error) {
+	return func(_ context.Context, f reports.TimeseriesFilter) (json.RawMessage, error) {
 		f.Tenant = uuid.Nil
 		return told(reader, f)
 	}
 }
 
-func (readers) Status(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
+func (readers) Status(ctx context.Context, f reports.TimeseriesFilter) (json.RawMessage, error) {
 	return series("status")(ctx, f)
 }
-func (readers) Analytics(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
+func (readers) Analytics(ctx context.Context, f reports.TimeseriesFilter) (json.RawMessage, error) {
 	return series("volume")(ctx, f)
 }
-func (readers) QueueLag(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
+func (readers) QueueLag(ctx context.Context, f reports.TimeseriesFilter) (json.RawMessage, error) {
 	return series("lag")(ctx, f)
 }
-func (readers) QueueOps(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
+func (readers) QueueOps(ctx context.Context, f reports.TimeseriesFilter) (json.RawMessage, error) {
 	return series("ops")(ctx, f)
 }
-func (readers) QueueParkedReplicas(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
+func (readers) QueueParkedReplicas(ctx context.Context, f reports.TimeseriesFilter) (json.RawMessage, error) {
 	return series("parked")(ctx, f)
 }
-func (readers) RetentionTimeseries(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
+func (readers) RetentionTimeseries(ctx context.Context, f reports.TimeseriesFilter) (json.RawMessage, error) {
 	return series("retention")(ctx, f)
 }
-func (readers) SystemMetrics(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
+func (readers) SystemMetrics(ctx context.Context, f reports.TimeseriesFilter) (json.RawMessage, error) {
 	return series("system")(ctx, f)
 }
-func (readers) WorkerMetrics(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
+func (readers) WorkerMetrics(ctx context.Context, f reports.TimeseriesFilter) (json.RawMessage, error) {
 	return series("worker")(ctx, f)
 }
-func (readers) Workload(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error) {
+func (readers) Workload(ctx context.Context, f reports.TimeseriesFilter) (json.RawMessage, error) {
 	return series("workload")(ctx, f)
 }
 

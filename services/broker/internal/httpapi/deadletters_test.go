@@ -139,15 +139,17 @@ type failingBrowser struct {
 	err error
 }
 
-func (l failingBrowser) Page(context.Context, store.MessageFilter) ([]byte, error) { return nil, l.err }
+func (l failingBrowser) Page(context.Context, browse.MessageFilter) ([]byte, error) {
+	return nil, l.err
+}
 func (l failingBrowser) Message(context.Context, uuid.UUID, uuid.UUID, string) ([]byte, error) {
 	return nil, l.err
 }
 
-func (l failingBrowser) RecordTrace(context.Context, store.Trace) (json.RawMessage, error) {
+func (l failingBrowser) RecordTrace(context.Context, browse.TraceRecord) (json.RawMessage, error) {
 	return nil, l.err
 }
-func (l failingBrowser) TraceNames(context.Context, sqlcall.Scope, store.PageArgs) (json.RawMessage, error) {
+func (l failingBrowser) TraceNames(context.Context, sqlcall.Scope, browse.PageArgs) (json.RawMessage, error) {
 	return nil, l.err
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // otherGroups supplies the methods that no test calls.
@@ -37,23 +36,23 @@ func (f *groupsFake) call(format string, args ...any) error {
 	return nil
 }
 
-func (f *groupsFake) twoSteps(step store.GroupStep, err error) (store.GroupStep, error) {
+func (f *groupsFake) twoSteps(step admin.GroupStep, err error) (admin.GroupStep, error) {
 	if err != nil {
-		return store.GroupStep{}, err
+		return admin.GroupStep{}, err
 	}
-	return store.GroupStep{More: !step.More, Answer: json.RawMessage(fmt.Sprintf(`{"success": true, "calls": %d}`, len(f.calls)))}, nil
+	return admin.GroupStep{More: !step.More, Answer: json.RawMessage(fmt.Sprintf(`{"success": true, "calls": %d}`, len(f.calls)))}, nil
 }
 
-func (f *groupsFake) SeekStep(_ context.Context, _ uuid.UUID, queue, group string, to store.SeekTo, step store.GroupStep) (store.GroupStep, error) {
+func (f *groupsFake) SeekStep(_ context.Context, _ uuid.UUID, queue, group string, to admin.SeekTo, step admin.GroupStep) (admin.GroupStep, error) {
 	return f.twoSteps(step, f.call("seek %s of %s end %t", group, queue, to.End))
 }
 
-func (f *groupsFake) DeleteGroupStep(_ context.Context, _ uuid.UUID, queue, group string, metadata bool, step store.GroupStep) (store.GroupStep, error) {
+func (f *groupsFake) DeleteGroupStep(_ context.Context, _ uuid.UUID, queue, group string, metadata bool, step admin.GroupStep) (admin.GroupStep, error) {
 	return f.twoSteps(step, f.call("delete %s of %s %t", group, queue, metadata))
 }
 
-func (f *groupsFake) DeleteGroupLabels(_ context.Context, _ uuid.UUID, group string, metadata bool) (store.GroupStep, error) {
-	return store.GroupStep{Answer: json.RawMessage(`{}`)}, f.call("labels of %s %t", group, metadata)
+func (f *groupsFake) DeleteGroupLabels(_ context.Context, _ uuid.UUID, group string, metadata bool) (admin.GroupStep, error) {
+	return admin.GroupStep{Answer: json.RawMessage(`{}`)}, f.call("labels of %s %t", group, metadata)
 }
 
 func (f *groupsFake) GroupQueues(_ context.Context, _ uuid.UUID, group string) ([]string, error) {

@@ -14,11 +14,11 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/pgdb"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
@@ -56,8 +56,8 @@ func BenchmarkBatch(b *testing.B) {
 	db, err := pgdb.Open(b.Context(), cfg)
 	require.NoError(b, err)
 	b.Cleanup(db.Close)
-	gate := brokertest.Quotas(limits.QuotaConfig{}, store.New(db), logtest.New(b))
-	keys := kv.New(brokertest.Defaults(config.KV{}), 32, kv.Deps{Store: store.New(db), Gate: gate, Meter: noop.Meter{}})
+	gate := brokertest.Quotas(limits.QuotaConfig{}, calls.New(db), logtest.New(b))
+	keys := kv.New(brokertest.Defaults(config.KV{}), 32, kv.Deps{Store: calls.New(db), Gate: gate, Meter: noop.Meter{}})
 	s := setup(b, func(d *parts) { d.kv.Keys, d.MaxInflightBytes = keys, 64<<20 })
 	const clients = 32
 	s.client.Transport = &http.Transport{MaxIdleConnsPerHost: clients}

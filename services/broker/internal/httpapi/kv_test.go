@@ -15,12 +15,12 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
@@ -56,7 +56,7 @@ func (f *failing) KVNamespaces(ctx context.Context, tenant sqlcall.Scope) (json.
 func setupKeys(t testing.TB, cfg limits.QuotaConfig) (*keysBundle, *failing) {
 	t.Helper()
 	b := &keysBundle{}
-	db := store.New(pgtest.New(t))
+	db := calls.New(pgtest.New(t))
 	b.quotas = brokertest.Quotas(cfg, db, logtest.New(t))
 	require.NoError(t, b.quotas.Start(t.Context()))
 	faults := &failing{Store: db}
@@ -368,7 +368,7 @@ func (f fixed) KVApply(context.Context, uuid.UUID, json.RawMessage) (json.RawMes
 func (f fixed) KVTogether(context.Context, uuid.UUID, json.RawMessage) (json.RawMessage, error) {
 	return json.RawMessage(f), nil
 }
-func (f fixed) KVList(context.Context, uuid.UUID, store.KVPage) (json.RawMessage, error) {
+func (f fixed) KVList(context.Context, uuid.UUID, kv.KVPage) (json.RawMessage, error) {
 	return json.RawMessage(f), nil
 }
 func (f fixed) KVNamespaces(context.Context, sqlcall.Scope) (json.RawMessage, error) {

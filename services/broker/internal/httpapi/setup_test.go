@@ -153,7 +153,7 @@ func (f storeFake) Configure(_ context.Context, _ uuid.UUID, queue string, optio
 func (f storeFake) DeleteQueue(_ context.Context, _ uuid.UUID, queue string) (json.RawMessage, error) {
 	return f.queues("delete", queue)
 }
-func (f storeFake) ListQueues(_ context.Context, _ sqlcall.Scope, l store.QueueList) (json.RawMessage, error) {
+func (f storeFake) ListQueues(_ context.Context, _ sqlcall.Scope, l reports.QueueList) (json.RawMessage, error) {
 	if l.Cached {
 		return f.queues("list cached", "")
 	}
@@ -258,7 +258,7 @@ func (b *bundle) defaultParts(log *slog.Logger) *parts {
 			Modes: &b.modes, MeshStats: func() any { return map[string]string{"some": "stats"} },
 		},
 		reports: reports.Routes{
-			Queues: storeFake{fakes: b.fakes}, Database: dbFake{b.fakes}, Prometheus: tel.Handler(log), Version: "1.2.3", Sink: brokertest.Defaults(config.Sink{}),
+			Queues: storeFake{fakes: b.fakes}, Pool: dbFake{b.fakes}, Prometheus: tel.Handler(log), Version: "1.2.3", Sink: brokertest.Defaults(config.Sink{}),
 		},
 	}
 }

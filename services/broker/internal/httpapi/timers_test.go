@@ -18,6 +18,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
 	"github.com/queenmq/queen/services/broker/internal/limits"
@@ -211,7 +212,7 @@ type noopAnnouncer struct{}
 func (noopAnnouncer) TimerDue(time.Time, time.Duration) {}
 
 // newTimers returns the real timer service on a database.
-func newTimers(t testing.TB, db *store.Store) *timers.Service {
+func newTimers(t testing.TB, db *calls.All) *timers.Service {
 	t.Helper()
 	keeper := brokertest.Quotas(limits.QuotaConfig{}, db, logtest.New(t))
 	s := timers.New(timers.Deps{
@@ -222,7 +223,7 @@ func newTimers(t testing.TB, db *store.Store) *timers.Service {
 
 func TestTimersOverHTTP(t *testing.T) {
 	t.Parallel()
-	service := newTimers(t, store.New(pgtest.New(t)))
+	service := newTimers(t, calls.New(pgtest.New(t)))
 	b := setup(t, func(d *parts) { d.timers.Timers = service })
 	payload := base64.StdEncoding.EncodeToString([]byte(`{"a":1}`))
 	res, body := b.call("POST", "/api/v1/timers", `{"operations":[`+
@@ -250,7 +251,7 @@ func TestTimersOverHTTP(t *testing.T) {
 func TestTimersThatCouldNotBeDeliveredAreListed(t *testing.T) {
 	t.Parallel()
 	sweeper := sqltest.New(t)
-	db := sweeper.Store
+	db := calls.New(sweeper.DB)
 	service := newTimers(t, db)
 	b := setup(t, func(d *parts) { d.timers.Timers, d.adminRoutes.DeadLetters = service, db })
 	for key, payload := range map[string]string{"json": `{"x":1}`, "text": `not JSON`, "nul": `"\u0000"`} {
@@ -302,7 +303,7 @@ func FuzzTimersBody(f *testing.F) {
 		f.Add([]byte(`[` + op + `]`))
 		f.Add([]byte(`{"operations":[` + op + `,{"op":"cancel","queue":"q","timerKey":"z"}]}`))
 	}
-	service := newTimers(f, store.New(pgtest.New(f)))
+	service := newTimers(f, calls.New(pgtest.New(f)))
 	api := setup(f, func(p *parts) { p.timers.Timers, p.Log = service, slog.New(slog.DiscardHandler) }).api
 	f.Fuzz(func(t *testing.T, body []byte) {
 		res := httptest.NewRecorder()

@@ -35,7 +35,7 @@ type Quotas struct {
 
 // snapshot is the result of one read of all quotas and usage.
 type snapshot struct {
-	byTenant map[uuid.UUID]store.KVQuota
+	byTenant map[uuid.UUID]KVQuota
 	at       time.Time
 }
 
@@ -132,7 +132,7 @@ func (k *Quotas) readQuotas(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	next := &snapshot{byTenant: make(map[uuid.UUID]store.KVQuota, len(list)), at: time.Now()}
+	next := &snapshot{byTenant: make(map[uuid.UUID]KVQuota, len(list)), at: time.Now()}
 	for i := range list {
 		next.byTenant[list[i].Tenant] = list[i]
 	}
@@ -144,13 +144,13 @@ func (k *Quotas) readQuotas(ctx context.Context) error {
 }
 
 // quota returns a tenant's quota. A tenant without a row is enabled and has no limits.
-func (r *snapshot) quota(id uuid.UUID) store.KVQuota {
+func (r *snapshot) quota(id uuid.UUID) KVQuota {
 	if r != nil {
 		if q, ok := r.byTenant[id]; ok {
 			return q
 		}
 	}
-	return store.KVQuota{Tenant: id, Enabled: true}
+	return KVQuota{Tenant: id, Enabled: true}
 }
 
 // tenant returns the state of a tenant, creating it if it is not in memory.
@@ -236,7 +236,7 @@ type QuotaConfig struct {
 // QuotaStore persists switches, quotas and usage.
 type QuotaStore interface {
 	FlagStore
-	KVQuotas(ctx context.Context, tenants int) ([]store.KVQuota, error)
+	KVQuotas(ctx context.Context, tenants int) ([]KVQuota, error)
 }
 
 // Positions of the switches in FlagBits. A switch that is not stored is on.

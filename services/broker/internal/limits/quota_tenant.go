@@ -5,8 +5,6 @@ import (
 
 	"github.com/google/uuid"
 	"golang.org/x/time/rate"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // tenant is this broker's state of one tenant: its quota, usage and token buckets.
@@ -14,7 +12,7 @@ type tenant struct {
 	id uuid.UUID
 
 	mu            sync.Mutex // protects the fields below
-	quota         store.KVQuota
+	quota         KVQuota
 	use           [resources]use
 	reads, writes *rate.Limiter
 }
@@ -40,7 +38,7 @@ type use struct {
 const noLimit = -1
 
 // adopt applies a newly read quota. If it has a new measurement, the local deltas are reset.
-func (t *tenant) adopt(q store.KVQuota, cfg *QuotaConfig) {
+func (t *tenant) adopt(q KVQuota, cfg *QuotaConfig) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	newer := q.ComputedAtMs != t.quota.ComputedAtMs

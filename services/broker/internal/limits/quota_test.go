@@ -25,7 +25,7 @@ var acme = uuid.UUID{15: 7}
 type fakeStore struct {
 	mu          sync.Mutex // protects the fields below
 	switches    store.KVSwitches
-	quotas      []store.KVQuota
+	quotas      []limits.KVQuota
 	err         error
 	reads       int // reads of the quotas
 	switchReads int // reads of the switches
@@ -61,7 +61,7 @@ func (f *fakeStore) SetFlags(_ context.Context, flags map[store.Flag]bool) error
 	return nil
 }
 
-func (f *fakeStore) KVQuotas(_ context.Context, tenants int) ([]store.KVQuota, error) {
+func (f *fakeStore) KVQuotas(_ context.Context, tenants int) ([]limits.KVQuota, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.reads++
@@ -84,7 +84,7 @@ func (f *fakeStore) count(what *int) int {
 var errDown = errors.New("down")
 
 // run starts a keeper with all switches on. It must be called in a synctest bubble.
-func run(t *testing.T, cfg limits.QuotaConfig, quotas ...store.KVQuota) (*limits.Quotas, *fakeStore) {
+func run(t *testing.T, cfg limits.QuotaConfig, quotas ...limits.KVQuota) (*limits.Quotas, *fakeStore) {
 	t.Helper()
 	f := &fakeStore{switches: store.KVSwitches{KV: true, TimersSchedule: true, TimersFire: true}, quotas: quotas}
 	k := brokertest.Quotas(cfg, f, logtest.New(t))
@@ -184,7 +184,7 @@ func TestQuotaSetsTheRatesOfATenant(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		k, f := run(t, limits.QuotaConfig{ReadRate: 100, ReadBurst: 400, WriteRate: 100, WriteBurst: 200},
-			store.KVQuota{Tenant: acme, Granted: true, Enabled: true, MaxReadsPerSec: limit(1), MaxWritesPerSec: limit(0)})
+			limits.KVQuota{Tenant: acme, Granted: true, Enabled: true, MaxReadsPerSec: limit(1), MaxWritesPerSec: limit(0)})
 		one(t, k, limits.KVDemand{Reads: 4}) // the burst keeps its ratio to the rate
 		_, err := k.KV(acme, limits.KVDemand{Reads: 1})
 		require.Equal(t, time.Second, rejected(t, err, "rate_limited"))
@@ -202,7 +202,7 @@ func TestGateRejectsInOrder(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		k, f := run(t, limits.QuotaConfig{RequireGrant: true, ReadRate: 1, ReadBurst: 1},
-			store.KVQuota{Tenant: acme, Granted: true, Enabled: false, MaxRows: limit(0)})
+			limits.KVQuota{Tenant: acme, Granted: true, Enabled: false, MaxRows: limit(0)})
 		write := limits.KVDemand{Reads: 1, Writes: 1, Rows: 1}
 		f.set(func(f *fakeStore) { f.switches.KV = false })
 		time.Sleep(2 * time.Second)
@@ -236,16 +236,16 @@ func TestGrantIsNeededOnlyWhereItIsRequired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, tc := range []struct {
 			required bool
-			quotas   []store.KVQuota
+			quotas   []limits.KVQuota
 			pass     bool
 		}{
 			{false, nil, true},
 			{true, nil, false},
-			{true, []store.KVQuota{{Tenant: acme, Granted: true, Enabled: true}}, true},
-			{true, []store.KVQuota{{Tenant: acme, Granted: true, Enabled: false}}, false},
-			{false, []store.KVQuota{{Tenant: acme, Granted: true, Enabled: false}}, false},
-			{true, []store.KVQuota{{Tenant: acme, Granted: false, Enabled: true}}, false}, // a usage row is not a grant
-			{false, []store.KVQuota{{Tenant: acme, Granted: false, Enabled: true}}, true},
+			{true, []limits.KVQuota{{Tenant: acme, Granted: true, Enabled: true}}, true},
+			{true, []limits.KVQuota{{Tenant: acme, Granted: true, Enabled: false}}, false},
+			{false, []limits.KVQuota{{Tenant: acme, Granted: true, Enabled: false}}, false},
+			{true, []limits.KVQuota{{Tenant: acme, Granted: false, Enabled: true}}, false}, // a usage row is not a grant
+			{false, []limits.KVQuota{{Tenant: acme, Granted: false, Enabled: true}}, true},
 		} {
 			k, _ := run(t, limits.QuotaConfig{RequireGrant: tc.required}, tc.quotas...)
 			_, err := k.KV(acme, limits.KVDemand{Reads: 1})
@@ -287,8 +287,8 @@ func TestUnreadableGrantIsARetryableRejection(t *testing.T) {
 }
 
 // full returns the quota of a tenant that is limited to 100 rows and uses the given number.
-func full(rows, computedAtMs int64) store.KVQuota {
-	return store.KVQuota{Tenant: acme, Granted: true, Enabled: true, MaxRows: limit(100), KVRows: rows, ComputedAtMs: computedAtMs}
+func full(rows, computedAtMs int64) limits.KVQuota {
+	return limits.KVQuota{Tenant: acme, Granted: true, Enabled: true, MaxRows: limit(100), KVRows: rows, ComputedAtMs: computedAtMs}
 }
 
 var aRow = limits.KVDemand{Writes: 1, Rows: 1}
@@ -307,7 +307,7 @@ func TestOccupancyBlocksAtTheLimitAndReleasesWellBelow(t *testing.T) {
 			rows, at int64
 			pass     bool
 		}{{80, 1, true}, {100, 2, false}, {90, 3, false}, {89, 4, true}} {
-			f.set(func(f *fakeStore) { f.quotas = []store.KVQuota{full(tc.rows, tc.at)} })
+			f.set(func(f *fakeStore) { f.quotas = []limits.KVQuota{full(tc.rows, tc.at)} })
 			time.Sleep(quotaDefaults.Refresh)
 			charge, err := k.KV(acme, aRow)
 			charge.Refund()
@@ -331,7 +331,7 @@ func TestOversizedCallDoesNotBlockTheTenant(t *testing.T) {
 func TestBytesAndTimersHaveLimitsToo(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, _ := run(t, limits.QuotaConfig{}, store.KVQuota{
+		k, _ := run(t, limits.QuotaConfig{}, limits.KVQuota{
 			Tenant: acme, Granted: true, Enabled: true, MaxBytes: limit(10), KVBytes: 4, MaxTimers: limit(3), TimerRows: 1,
 		})
 		one(t, k, limits.KVDemand{Writes: 1, Rows: 1, Bytes: 6})
@@ -363,12 +363,12 @@ func TestChargeIsRefundedOnceAndOnlyBeforeTheNextMeasurement(t *testing.T) {
 		_, err = k.KV(acme, aRow)
 		rejected(t, err, "kv_quota_exceeded")
 
-		f.set(func(f *fakeStore) { f.quotas = []store.KVQuota{full(50, 1)} })
+		f.set(func(f *fakeStore) { f.quotas = []limits.KVQuota{full(50, 1)} })
 		time.Sleep(quotaDefaults.Refresh)
 		_, err = k.KV(acme, aRow)
 		rejected(t, err, "kv_quota_exceeded") // the same measurement was read again
 
-		f.set(func(f *fakeStore) { f.quotas = []store.KVQuota{full(50, 2)} })
+		f.set(func(f *fakeStore) { f.quotas = []limits.KVQuota{full(50, 2)} })
 		time.Sleep(quotaDefaults.Refresh)
 		charge.Refund()
 		_, err = k.KV(acme, limits.KVDemand{Writes: 1, Rows: 51})
@@ -440,7 +440,7 @@ func TestTenantHorizonShortensTheConfiguredOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for own, want := range map[int64]time.Duration{-1: 0, 0: 0, 59: 59 * time.Second, 60: time.Minute, 61: time.Minute, 1 << 62: time.Minute} {
-			k, _ := run(t, limits.QuotaConfig{Horizon: time.Minute}, store.KVQuota{Tenant: acme, Enabled: true, MaxHorizonS: limit(own)})
+			k, _ := run(t, limits.QuotaConfig{Horizon: time.Minute}, limits.KVQuota{Tenant: acme, Enabled: true, MaxHorizonS: limit(own)})
 			require.Equal(t, want, k.Horizon(acme), own)
 			require.Equal(t, time.Minute, k.Horizon(uuid.UUID{}))
 		}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
@@ -48,7 +47,7 @@ func setOf(tenants []uuid.UUID) map[uuid.UUID]bool {
 
 // Suspensions follows the suspended tenants. Check, Known and WhileActive treat a nil Suspensions as one without any.
 type Suspensions struct {
-	store     *store.Store
+	store     Database
 	log       *slog.Logger
 	listeners []func(was, is *Suspended)
 	set       atomic.Pointer[Suspended]
@@ -58,7 +57,7 @@ type Suspensions struct {
 }
 
 // NewSuspensions returns Suspensions in which no tenant is suspended.
-func NewSuspensions(db *store.Store, log *slog.Logger) *Suspensions {
+func NewSuspensions(db Database, log *slog.Logger) *Suspensions {
 	w := &Suspensions{store: db, log: log, poll: wakeup.NewPoll()}
 	w.set.Store(&Suspended{})
 	return w

@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -52,17 +54,17 @@ func TestAnOpenApplicationAckDelaysNoOtherCall(t *testing.T) {
 			b.queued(segment("q", b.busyName, 4))
 			require.Len(t, b.specific("q", b.busyName, popArgs("first contact", 1)), 1)
 			require.Len(t, b.wildcard("q", popArgs("seeded", 1)), 1)
-			require.NoError(t, failure(b.store.SeekStep(ctx, tenant, "q", "seeded", toEnd, store.GroupStep{})))
-			require.NoError(t, failure(b.store.DeleteGroupStep(ctx, tenant, "q", "seeded", true, store.GroupStep{})))
+			require.NoError(t, failure(b.store.SeekStep(ctx, tenant, "q", "seeded", toEnd, admin.GroupStep{})))
+			require.NoError(t, failure(b.store.DeleteGroupStep(ctx, tenant, "q", "seeded", true, admin.GroupStep{})))
 			b.exec(`UPDATE queen.consumer_groups_metadata SET seed_page = $1, seed_from = 'epoch' WHERE consumer_group = 'g'`, int(b.busy[0]))
 			require.NoError(t, failure(b.store.SeedNext(ctx)))
 			require.NoError(t, failure(b.store.RefreshStatsNow(ctx)))
 			b.configure("q", `{"retryLimit": 5}`, true)
 			for _, partition := range []string{"", b.busyName} {
-				require.NoError(t, failure(b.store.Pause(ctx, store.Scope{Tenant: tenant, Queue: "q", Group: group, Partition: partition}, time.Time{})))
+				require.NoError(t, failure(b.store.Pause(ctx, admin.TenantScope{Tenant: tenant, Queue: "q", Group: group, Partition: partition}, time.Time{})))
 			}
-			require.NoError(t, failure(b.store.ResumePartition(ctx, store.Scope{Tenant: tenant, Queue: "q", Group: group, Partition: b.busyName})))
-			require.NoError(t, failure(b.store.ResumeStep(ctx, store.Scope{Tenant: tenant, Queue: "q", Group: group}, store.GroupStep{})))
+			require.NoError(t, failure(b.store.ResumePartition(ctx, admin.TenantScope{Tenant: tenant, Queue: "q", Group: group, Partition: b.busyName})))
+			require.NoError(t, failure(b.store.ResumeStep(ctx, admin.TenantScope{Tenant: tenant, Queue: "q", Group: group}, admin.GroupStep{})))
 
 			renewal, err := b.store.RenewCursors(ctx, "w-g", 600, []store.CursorKey{{PartitionID: b.busy, Group: group}, {PartitionID: b.free, Group: group}}, false)
 			require.NoError(t, err)
@@ -173,23 +175,23 @@ func TestCallsForTheCursorOfAnOpenApplicationAckStopWaiting(t *testing.T) {
 func TestOperatorsReleaseTheirLocksWhileAnApplicationAckIsOpen(t *testing.T) {
 	t.Parallel()
 	tenant := store.DefaultTenant()
-	for name, operate := range map[string]func(ctx context.Context, s *store.Store, partition string) error{
-		"seek": func(ctx context.Context, s *store.Store, _ string) error {
-			return failure(s.SeekStep(ctx, tenant, "q", group, toEnd, store.GroupStep{}))
+	for name, operate := range map[string]func(ctx context.Context, s *calls.All, partition string) error{
+		"seek": func(ctx context.Context, s *calls.All, _ string) error {
+			return failure(s.SeekStep(ctx, tenant, "q", group, toEnd, admin.GroupStep{}))
 		},
-		"seek partition": func(ctx context.Context, s *store.Store, partition string) error {
+		"seek partition": func(ctx context.Context, s *calls.All, partition string) error {
 			return failure(s.SeekPartition(ctx, tenant, "q", partition, group, toEnd))
 		},
-		"skip": func(ctx context.Context, s *store.Store, partition string) error {
-			return failure(s.BeginSkip(ctx, store.Scope{Tenant: tenant, Queue: "q", Group: group, Partition: partition}, nil))
+		"skip": func(ctx context.Context, s *calls.All, partition string) error {
+			return failure(s.BeginSkip(ctx, admin.TenantScope{Tenant: tenant, Queue: "q", Group: group, Partition: partition}, nil))
 		},
-		"purge": func(ctx context.Context, s *store.Store, _ string) error {
-			return failure(s.PurgeStep(ctx, store.Purge{Tenant: tenant, Queue: "q"}, store.PurgeMessages, store.PurgeStep{}))
+		"purge": func(ctx context.Context, s *calls.All, _ string) error {
+			return failure(s.PurgeStep(ctx, admin.PurgeTarget{Tenant: tenant, Queue: "q"}, admin.PurgeMessages, admin.PurgeStep{}))
 		},
-		"delete group": func(ctx context.Context, s *store.Store, _ string) error {
-			return failure(s.DeleteGroupStep(ctx, tenant, "q", group, true, store.GroupStep{}))
+		"delete group": func(ctx context.Context, s *calls.All, _ string) error {
+			return failure(s.DeleteGroupStep(ctx, tenant, "q", group, true, admin.GroupStep{}))
 		},
-		"delete queue": func(ctx context.Context, s *store.Store, _ string) error {
+		"delete queue": func(ctx context.Context, s *calls.All, _ string) error {
 			return failure(s.DeleteQueue(ctx, tenant, "q"))
 		},
 	} {
@@ -197,12 +199,12 @@ func TestOperatorsReleaseTheirLocksWhileAnApplicationAckIsOpen(t *testing.T) {
 			t.Parallel()
 			b, ctx := setupOpenAck(t, 0, 1), t.Context()
 			var call errgroup.Group
-			call.Go(func() error { return operate(ctx, store.New(b.db), b.busyName) })
+			call.Go(func() error { return operate(ctx, calls.New(b.db), b.busyName) })
 			b.waiting(1)
 			b.queued(segment("q", b.freeName, 4))
 			b.queued(segment("q", b.busyName, 4))
 			b.exec(applicationAck, b.free, group, "w-g", 1)
-			require.NoError(t, failure(b.store.Pause(ctx, store.Scope{Tenant: tenant, Queue: "q", Group: group}, time.Time{})))
+			require.NoError(t, failure(b.store.Pause(ctx, admin.TenantScope{Tenant: tenant, Queue: "q", Group: group}, time.Time{})))
 			require.NoError(t, b.tx.Commit(ctx))
 			require.NoError(t, call.Wait())
 		})

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/reports"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -53,7 +54,7 @@ func TestQueueLagIsWeightedByPoppedMessages(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	from, _ := b.insertMinutes()
-	f := store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(2 * time.Hour)} // five-minute buckets
+	f := reports.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(2 * time.Hour)} // five-minute buckets
 	point := func(queue string, popped float64, mean, longest any, at string) document {
 		return document{"queueName": queue, "popCount": popped, "avgLagMs": mean, "maxLagMs": longest, "bucketMinutes": 5.0, "bucketTime": "2026-05-01T12:0" + at + ":00.000Z"}
 	}
@@ -72,7 +73,7 @@ func TestQueueOpsAreCountedPerPoint(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	from, _ := b.insertMinutes()
-	f := store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(2 * time.Hour)}
+	f := reports.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(2 * time.Hour)}
 	doc := read[document](t)(b.store.QueueOps(t.Context(), f))
 	require.Equal(t, document{"from": "2026-05-01T12:00:00.000Z", "to": "2026-05-01T14:00:00.000Z"}, doc["timeRange"])
 	require.Equal(t, 5.0, doc["bucketMinutes"])
@@ -100,7 +101,7 @@ func TestParkedPopsAreAveragedOverTheTimeThatHasPassed(t *testing.T) {
 	b.configure("q", `{}`, false)
 	b.exec(`INSERT INTO queen.queue_parked_replica (bucket_time, queue_id, hostname, parked_count)
 		SELECT date_trunc('minute', now()), q.id, h, n FROM queen.queues AS q, (VALUES ('one', 2), ('two', 0.5)) AS r (h, n)`)
-	doc := read[document](t)(b.store.QueueParkedReplicas(t.Context(), store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant())}))
+	doc := read[document](t)(b.store.QueueParkedReplicas(t.Context(), reports.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant())}))
 	require.Equal(t, []any{document{"hostname": "one", "workerId": 0.0}, document{"hostname": "two", "workerId": 0.0}}, doc["replicas"])
 	series := doc["series"].([]any)
 	require.Len(t, series, 2)
@@ -111,7 +112,7 @@ func TestParkedPopsAreAveragedOverTheTimeThatHasPassed(t *testing.T) {
 
 	b.exec(`UPDATE queen.queue_parked_replica SET bucket_time = '2026-05-01T12:03:00Z'`)
 	at := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
-	doc = read[document](t)(b.store.QueueParkedReplicas(t.Context(), store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: at, To: at.Add(2 * time.Hour)}))
+	doc = read[document](t)(b.store.QueueParkedReplicas(t.Context(), reports.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: at, To: at.Add(2 * time.Hour)}))
 	require.Equal(t, 0.4, doc["series"].([]any)[0].(document)["parkedCount"], "two in one of five minutes")
 }
 
@@ -124,7 +125,7 @@ func TestWorkloadByLabel(t *testing.T) {
 		SELECT g, q.id, 'all', now() FROM queen.queues AS q, (VALUES ('a', 'g'), ('a', 'h'), ('c', 'g')) AS m (queue, g) WHERE q.name = m.queue`)
 	b.exec(`INSERT INTO queen.stats (stat_type, stat_key, queue_id, child_count, pending_messages, processing_messages, dead_letter_messages, retained_bytes)
 		SELECT 'queue', id, id, 2, 5, 3, 1, 100 FROM queen.queues WHERE name IN ('a', 'b')`)
-	f := store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(9 * time.Minute)}
+	f := reports.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(9 * time.Minute)}
 	doc := read[document](t)(b.store.Workload(t.Context(), f))
 	require.Equal(t, "namespace", doc["groupBy"])
 	require.Len(t, doc["buckets"], 10)
@@ -157,7 +158,7 @@ func TestWorkloadByLabel(t *testing.T) {
 	require.Len(t, rows, 1)
 	require.Equal(t, []any{"a", "n", "t"}, []any{rows[0].(document)["key"], rows[0].(document)["namespace"], rows[0].(document)["task"]})
 	require.Equal(t, tenant, doc["tenant"], "whatever the names say")
-	require.Empty(t, read[document](t)(b.store.Workload(t.Context(), store.TimeseriesFilter{Scope: sqlcall.WholeTenant(uuid.New())}))["rows"])
+	require.Empty(t, read[document](t)(b.store.Workload(t.Context(), reports.TimeseriesFilter{Scope: sqlcall.WholeTenant(uuid.New())}))["rows"])
 }
 
 func TestErrorSignaturesReplaceVariableParts(t *testing.T) {
@@ -191,7 +192,7 @@ func TestDLQSignatures(t *testing.T) {
 			pid, []string{"g", "h"}[n%2], n, fmt.Sprintf("error %s %d", []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "a", "a", "b"}[n], n), 3)
 	}
 	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", error) VALUES ($1, 'g', 0, 'not of this queue')`, other)
-	f := store.SignatureFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Queue: "q"}
+	f := reports.SignatureFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Queue: "q"}
 	doc := read[document](t)(b.store.DLQSignatures(t.Context(), f))
 	require.Equal(t, []any{12.0, 12.0, "2026-05-01T23:55:00.000Z", "2026-05-02T00:06:00.000Z"}, []any{doc["rowsNow"], doc["sample"], doc["oldest"], doc["newest"]})
 	require.Len(t, doc["signatures"], 8)
@@ -219,13 +220,13 @@ func TestPartitionLiveness(t *testing.T) {
 				SELECT q.id, $2, now() - $2::text::interval, now() - $2::text::interval FROM queen.queues AS q WHERE q.name = $1`, queue, age)
 		}
 	}
-	liveness := func(f store.LivenessFilter) (rows []any) {
+	liveness := func(f reports.LivenessFilter) (rows []any) {
 		f.Scope = sqlcall.WholeTenant(store.DefaultTenant())
 		doc := read[document](t)(b.store.PartitionLiveness(t.Context(), f))
 		requireMillis(t, doc["capturedAt"])
 		return doc["rows"].([]any)
 	}
-	rows := liveness(store.LivenessFilter{})
+	rows := liveness(reports.LivenessFilter{})
 	require.Len(t, rows, 2)
 	first := rows[0].(document)
 	for key, age := range map[string]time.Duration{"oldestWriteAt": 8 * 24 * time.Hour, "newestWriteAt": time.Minute} {
@@ -238,10 +239,10 @@ func TestPartitionLiveness(t *testing.T) {
 		"queue": "many", "namespace": "", "task": "t", "partitions": 4.0, "live1h": 1.0, "live24h": 2.0, "live7d": 3.0, "created24h": 2.0, "pending": 0.0,
 	}, first)
 	label, none := "n", ""
-	require.Equal(t, "few", liveness(store.LivenessFilter{Namespace: &label})[0].(document)["queue"])
-	require.Equal(t, "many", liveness(store.LivenessFilter{Namespace: &none})[0].(document)["queue"], "an empty label is one")
-	require.Empty(t, liveness(store.LivenessFilter{Queue: &none}))
-	require.Len(t, liveness(store.LivenessFilter{Limit: 1}), 1)
+	require.Equal(t, "few", liveness(reports.LivenessFilter{Namespace: &label})[0].(document)["queue"])
+	require.Equal(t, "many", liveness(reports.LivenessFilter{Namespace: &none})[0].(document)["queue"], "an empty label is one")
+	require.Empty(t, liveness(reports.LivenessFilter{Queue: &none}))
+	require.Len(t, liveness(reports.LivenessFilter{Limit: 1}), 1)
 }
 
 func TestMessageVolume(t *testing.T) {
@@ -252,7 +253,7 @@ func TestMessageVolume(t *testing.T) {
 		v := b.queued(fresh(queue, "p", i+1))
 		b.exec(`UPDATE queen.log_segments SET created_at = $3 WHERE partition_id = $1 AND base_offset = $2`, v.PartitionID, v.BaseOffset, from.Add(time.Duration(i)*30*time.Minute))
 	}
-	f := store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(90 * time.Minute)}
+	f := reports.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(90 * time.Minute)}
 	point := func(at string, n float64) document { return document{"timestamp": at, "messages": n} }
 	require.Equal(t, document{
 		"interval": "hour", "from": "2026-05-01T10:30:00.000Z", "to": "2026-05-01T12:00:00.000Z",
@@ -264,8 +265,8 @@ func TestMessageVolume(t *testing.T) {
 	doc := read[document](t)(b.store.Analytics(t.Context(), f))
 	require.Len(t, doc["dataPoints"], 91)
 	require.Equal(t, point("2026-05-01T10:30:00.000Z", 0), doc["dataPoints"].([]any)[0], "empty points are 0")
-	require.Equal(t, "hour", read[document](t)(b.store.Analytics(t.Context(), store.TimeseriesFilter{Scope: f.Scope, Interval: "fortnight"}))["interval"])
-	require.Len(t, read[document](t)(b.store.Analytics(t.Context(), store.TimeseriesFilter{Scope: f.Scope}))["dataPoints"], 25, "the last day")
+	require.Equal(t, "hour", read[document](t)(b.store.Analytics(t.Context(), reports.TimeseriesFilter{Scope: f.Scope, Interval: "fortnight"}))["interval"])
+	require.Len(t, read[document](t)(b.store.Analytics(t.Context(), reports.TimeseriesFilter{Scope: f.Scope}))["dataPoints"], 25, "the last day")
 }
 
 // partitionAt creates a partition with the given last write time.
@@ -276,13 +277,13 @@ func (b *bench) partitionAt(queue, name string, written time.Time) {
 }
 
 // changed calls PartitionsChanged and returns the entries and the safe time.
-func (b *bench) changed(entries ...store.ChangedEntry) (results []document, safe time.Time) {
+func (b *bench) changed(entries ...reports.ChangedEntry) (results []document, safe time.Time) {
 	b.t.Helper()
 	doc := read[struct {
 		SafeTime         time.Time
 		SafeTimeDegraded bool
 		Entries          []document
-	}](b.t)(b.store.PartitionsChanged(b.t.Context(), store.DefaultTenant(), append([]store.ChangedEntry{}, entries...), time.Minute))
+	}](b.t)(b.store.PartitionsChanged(b.t.Context(), store.DefaultTenant(), append([]reports.ChangedEntry{}, entries...), time.Minute))
 	require.False(b.t, doc.SafeTimeDegraded)
 	require.Len(b.t, doc.Entries, len(entries))
 	return doc.Entries, doc.SafeTime
@@ -291,7 +292,7 @@ func (b *bench) changed(entries ...store.ChangedEntry) (results []document, safe
 // sweep reads all pages of a queue's changed partitions.
 func (b *bench) sweep(queue string, since *time.Time, limit int) (names []string) {
 	b.t.Helper()
-	for entry := (store.ChangedEntry{Queue: queue, Since: since, Limit: limit}); ; {
+	for entry := (reports.ChangedEntry{Queue: queue, Since: since, Limit: limit}); ; {
 		results, _ := b.changed(entry)
 		for _, p := range results[0]["partitions"].([]any) {
 			names = append(names, p.(document)["name"].(string))
@@ -312,7 +313,7 @@ func TestChangedPartitionsArePagedByNameOrWriteTime(t *testing.T) {
 	for i, name := range []string{"é/2", "a", "c", "b", "d"} { // the last two share a timestamp
 		b.partitionAt("q", name, at.Add(time.Duration(min(i, 3))*time.Microsecond))
 	}
-	results, _ := b.changed(store.ChangedEntry{Queue: "q", Limit: 1000})
+	results, _ := b.changed(reports.ChangedEntry{Queue: "q", Limit: 1000})
 	first := results[0]["partitions"].([]any)[0].(document)
 	require.Len(t, first["id"], 36)
 	require.Equal(t, document{"id": first["id"], "name": "a", "lastOffset": 7.0, "logStart": 3.0, "lastWriteAt": "2026-05-01T12:00:00.123457Z"}, first)
@@ -330,10 +331,10 @@ func TestChangedPartitionsReportErrorsPerEntry(t *testing.T) {
 	b := setup(t)
 	b.configure("q", `{}`, false)
 	b.partitionAt("q", "p", time.Now())
-	results, _ := b.changed(store.ChangedEntry{Queue: "q", Limit: 1})
+	results, _ := b.changed(reports.ChangedEntry{Queue: "q", Limit: 1})
 	byName := results[0]["next"].(string)
 	since := time.Now().Add(-time.Hour)
-	results, _ = b.changed(store.ChangedEntry{Queue: "q", Since: &since, Limit: 1})
+	results, _ = b.changed(reports.ChangedEntry{Queue: "q", Since: &since, Limit: 1})
 	byWrite := results[0]["next"].(string)
 	bad := document{"queue": "q", "error": "BAD_CURSOR"}
 	for _, c := range []struct {
@@ -342,11 +343,11 @@ func TestChangedPartitionsReportErrorsPerEntry(t *testing.T) {
 	}{
 		{byWrite, nil}, {byName, &since}, {"", nil}, {"n.zz", nil}, {"n.6", nil}, {"n.ff", nil}, {"w.99999999999999999999.70", &since}, {"x", &since},
 	} {
-		results, _ := b.changed(store.ChangedEntry{Queue: "q", Since: c.since, After: &c.after, Limit: 1}, store.ChangedEntry{Queue: "q", Limit: 2})
+		results, _ := b.changed(reports.ChangedEntry{Queue: "q", Since: c.since, After: &c.after, Limit: 1}, reports.ChangedEntry{Queue: "q", Limit: 2})
 		require.Equal(t, bad, results[0], c.after)
 		require.Len(t, results[1]["partitions"], 1, "the other entries still succeed")
 	}
-	results, _ = b.changed(store.ChangedEntry{Queue: "unknown", Limit: 1})
+	results, _ = b.changed(reports.ChangedEntry{Queue: "unknown", Limit: 1})
 	require.Equal(t, document{"queue": "unknown", "error": "UNKNOWN_TOPIC_OR_PARTITION"}, results[0])
 	b.changed() // an empty request
 }

@@ -6,6 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/browse"
+	"github.com/queenmq/queen/services/broker/internal/features/timers"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -172,7 +175,7 @@ func TestClockSetBackMovesTimersOnlyWithAWitness(t *testing.T) {
 func TestClockSetBackReplansSchedules(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	put := func(s store.Schedule) store.SchedulePut {
+	put := func(s timers.ScheduleRecord) timers.SchedulePut {
 		s.Queue, s.Partition, s.Payload = "q", "p", []byte("1")
 		out, err := b.store.PutSchedule(t.Context(), store.DefaultTenant(), s, true)
 		require.NoError(t, err)
@@ -181,11 +184,11 @@ func TestClockSetBackReplansSchedules(t *testing.T) {
 	// The first instant is half a day away, so that none passes during the test.
 	first := time.Now().UTC().Add(12 * time.Hour).Truncate(time.Hour)
 	second := first.Add(24 * time.Hour)
-	daily := store.Schedule{Key: "daily", Cron: "0 " + first.Format("15") + " * * *", Timezone: "UTC", Next: first}
-	interval := store.Schedule{Key: "interval", EveryMs: 600_000}
+	daily := timers.ScheduleRecord{Key: "daily", Cron: "0 " + first.Format("15") + " * * *", Timezone: "UTC", Next: first}
+	interval := timers.ScheduleRecord{Key: "interval", EveryMs: 600_000}
 	put(daily)
 	put(interval)
-	put(store.Schedule{Key: "paused", EveryMs: 1000, Paused: true})
+	put(timers.ScheduleRecord{Key: "paused", EveryMs: 1000, Paused: true})
 	require.Zero(t, b.repairTimes(time.Now()))
 
 	for last, want := range map[time.Time]time.Time{first.Add(-24 * time.Hour): first, first: second, second: first} {
@@ -193,7 +196,7 @@ func TestClockSetBackReplansSchedules(t *testing.T) {
 			func() { require.Equal(t, 2, b.repairTimes(time.Time{})) },
 			func() {
 				put(interval)
-				if out := put(daily); out.Status == store.ScheduleStale {
+				if out := put(daily); out.Status == timers.ScheduleStale {
 					require.True(t, out.Now.Equal(first), "the instant that was fired last is passed over")
 					again := daily
 					again.From, again.Next = out.Now, second
@@ -217,7 +220,7 @@ func TestClockSetBackStopsNoReportOrPurge(t *testing.T) {
 	tenant := store.DefaultTenant()
 	b.queued(segment("q", "p", 1))
 	b.dateLogAhead("1 day")
-	list, err := b.store.ListMessages(t.Context(), store.MessageFilter{Scope: sqlcall.WholeTenant(tenant), Limit: 10})
+	list, err := b.store.ListMessages(t.Context(), browse.MessageFilter{Scope: sqlcall.WholeTenant(tenant), Limit: 10})
 	require.NoError(t, err)
 	require.Len(t, object(t, list)["messages"], 1)
 
@@ -229,9 +232,9 @@ func TestClockSetBackStopsNoReportOrPurge(t *testing.T) {
 	b.requireIn(0, `SELECT computed_at FROM queen.kv_usage`)
 
 	b.exec(`SELECT queen.send('q', '1'), queen.send('q', '2', deliver_at => now() + interval '2 days')`)
-	for table, kind := range map[string]store.PurgeKind{"log_staged": store.PurgeStaged, "log_staged_delayed": store.PurgeDelayed} {
+	for table, kind := range map[string]admin.PurgeKind{"log_staged": admin.PurgeStaged, "log_staged_delayed": admin.PurgeDelayed} {
 		b.dateAhead("1 day", table, "created_at")
-		_, err = b.store.PurgeStep(t.Context(), store.Purge{Tenant: tenant, Queue: "q"}, kind, store.PurgeStep{})
+		_, err = b.store.PurgeStep(t.Context(), admin.PurgeTarget{Tenant: tenant, Queue: "q"}, kind, admin.PurgeStep{})
 		require.NoError(t, err)
 		require.Zero(t, b.count(`SELECT count(*) FROM queen.`+table))
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
@@ -82,7 +83,7 @@ func (b *bench) fillEveryTable(queue string) {
 			b.exec(`INSERT INTO `+table+` `+insert+` FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE p.id = $1`, pid)
 		}
 	}
-	b.writeWebhook(webhookWrite(queue, "g"), store.WebhookCreated)
+	b.writeWebhook(webhookWrite(queue, "g"), webhooks.WebhookCreated)
 	b.exec(`SELECT queen.record_trace_v1(jsonb_build_object('partitionId', $1::UUID, 'transactionId', 'cleaned up'))`, pid)
 	b.exec(`UPDATE queen.message_traces SET partition_id = id WHERE transaction_id = 'cleaned up'`)
 }

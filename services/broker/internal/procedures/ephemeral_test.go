@@ -6,14 +6,14 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/broker/internal/features/ephemeral"
 )
 
 func TestEphemeralDeclarations(t *testing.T) {
 	t.Parallel()
 	b, ctx := setup(t), t.Context()
 	first, second := uuid.UUID{15: 1}, uuid.UUID{15: 2}
-	for _, d := range []store.EphemeralDeclaration{{Tenant: second, Queue: "a"}, {Tenant: first, Queue: "b"}, {Tenant: first, Queue: "a"}} {
+	for _, d := range []ephemeral.Declaration{{Tenant: second, Queue: "a"}, {Tenant: first, Queue: "b"}, {Tenant: first, Queue: "a"}} {
 		_, err := b.store.DeclareEphemeral(ctx, d.Tenant, d.Queue, []byte(`{"maxLength":1}`))
 		require.NoError(t, err)
 	}
@@ -23,7 +23,7 @@ func TestEphemeralDeclarations(t *testing.T) {
 	require.NoError(t, err)
 	require.JSONEq(t, `{"ttlSeconds":2}`, string(options))
 
-	var after store.EphemeralPosition
+	var after ephemeral.Position
 	for _, want := range []string{"1a 1b ", "2a ", ""} {
 		page, next, err := b.store.EphemeralDeclarations(ctx, after, 2)
 		require.NoError(t, err)

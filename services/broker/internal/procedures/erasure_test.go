@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -62,7 +63,7 @@ func (b *bench) fillTenant(tenant uuid.UUID) (ids []string) {
 		}
 		hook := webhookWrite(queue, "g")
 		hook.Tenant = tenant
-		b.writeWebhook(hook, store.WebhookCreated)
+		b.writeWebhook(hook, webhooks.WebhookCreated)
 	}
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, created_at, last_write_at)
 		SELECT id, 'idle', '2000-01-01', '2000-01-01' FROM queen.queues WHERE tenant_id = $1`, tenant)

@@ -7,6 +7,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
@@ -17,7 +19,7 @@ import (
 // start and one in the middle of every partition.
 func BenchmarkGroups(b *testing.B) {
 	db := pgtest.New(b)
-	st := store.New(db)
+	st := calls.New(db)
 	do := func(sql string) {
 		require.NoError(b, db.Do(b.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, sql)
@@ -37,11 +39,11 @@ func BenchmarkGroups(b *testing.B) {
 			(VALUES ('done', 49), ('new', -1), ('half', 24)) AS g (name, at) WHERE q.name <> 'wide'`)
 	do(`VACUUM ANALYZE`)
 	tenant := store.DefaultTenant()
-	steps := func(b *testing.B, next func(store.GroupStep) (store.GroupStep, error)) {
+	steps := func(b *testing.B, next func(admin.GroupStep) (admin.GroupStep, error)) {
 		b.Helper()
 		n := 0
 		for b.Loop() {
-			for step, again := (store.GroupStep{}), true; again; again = step.More {
+			for step, again := (admin.GroupStep{}), true; again; again = step.More {
 				var err error
 				step, err = next(step)
 				require.NoError(b, err)
@@ -66,7 +68,7 @@ func BenchmarkGroups(b *testing.B) {
 	}
 	b.Run("10000 details", func(b *testing.B) {
 		for b.Loop() {
-			_, err := st.GroupDetails(b.Context(), sqlcall.WholeTenant(tenant), store.GroupPage{Group: "half", Limit: 10_000})
+			_, err := st.GroupDetails(b.Context(), sqlcall.WholeTenant(tenant), admin.CursorFilter{Group: "half", Limit: 10_000})
 			require.NoError(b, err)
 		}
 	})
@@ -76,20 +78,20 @@ func BenchmarkGroups(b *testing.B) {
 			require.NoError(b, err)
 		}
 	})
-	for name, to := range map[string]store.SeekTo{"the end": toEnd, "the beginning": epoch} {
+	for name, to := range map[string]admin.SeekTo{"the end": toEnd, "the beginning": epoch} {
 		b.Run("seek of 100000 to "+name, func(b *testing.B) {
-			steps(b, func(step store.GroupStep) (store.GroupStep, error) {
+			steps(b, func(step admin.GroupStep) (admin.GroupStep, error) {
 				return st.SeekStep(b.Context(), tenant, "wide", "g", to, step)
 			})
 		})
 	}
 	b.Run("seek of 500 to the beginning", func(b *testing.B) {
-		steps(b, func(step store.GroupStep) (store.GroupStep, error) {
+		steps(b, func(step admin.GroupStep) (admin.GroupStep, error) {
 			return st.SeekStep(b.Context(), tenant, "q7", "done", epoch, step)
 		})
 	})
 	b.Run("deletion of 100000", func(b *testing.B) {
-		steps(b, func(step store.GroupStep) (store.GroupStep, error) {
+		steps(b, func(step admin.GroupStep) (admin.GroupStep, error) {
 			return st.DeleteGroupStep(b.Context(), tenant, "wide", "g", true, step)
 		})
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -60,7 +61,7 @@ func TestGroupListingsAreScopedToTenant(t *testing.T) {
 		doc, err = b.store.LaggingLanes(t.Context(), sqlcall.WholeTenant(tenant), 0, 10)
 		require.NoError(t, err)
 		require.Len(t, elementsOf(t, doc), want)
-		doc, err = b.store.GroupDetails(t.Context(), sqlcall.WholeTenant(tenant), store.GroupPage{Group: "g", Limit: 10})
+		doc, err = b.store.GroupDetails(t.Context(), sqlcall.WholeTenant(tenant), admin.CursorFilter{Group: "g", Limit: 10})
 		require.NoError(t, err)
 		require.Len(t, object(t, doc), want)
 	}

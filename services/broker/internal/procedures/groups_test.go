@@ -11,26 +11,27 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 var (
-	toEnd = store.SeekTo{End: true}
-	epoch = store.SeekTo{At: time.Unix(0, 0)}
+	toEnd = admin.SeekTo{End: true}
+	epoch = admin.SeekTo{At: time.Unix(0, 0)}
 )
 
 // seek runs all steps of a seek and returns the response.
-func (b *bench) seek(queue, group string, to store.SeekTo) map[string]any {
+func (b *bench) seek(queue, group string, to admin.SeekTo) map[string]any {
 	b.t.Helper()
-	step, err := b.store.SeekStep(b.t.Context(), store.DefaultTenant(), queue, group, to, store.GroupStep{})
+	step, err := b.store.SeekStep(b.t.Context(), store.DefaultTenant(), queue, group, to, admin.GroupStep{})
 	require.NoError(b.t, err)
 	require.False(b.t, step.More)
 	return object(b.t, step.Answer)
 }
 
-func (b *bench) seekPartition(queue, partition, group string, to store.SeekTo) map[string]any {
+func (b *bench) seekPartition(queue, partition, group string, to admin.SeekTo) map[string]any {
 	b.t.Helper()
 	doc, err := b.store.SeekPartition(b.t.Context(), store.DefaultTenant(), queue, partition, group, to)
 	require.NoError(b.t, err)
@@ -61,8 +62,8 @@ func (b *bench) aged(pid uuid.UUID) {
 		oldest_live_at = (SELECT min(s.created_at) FROM queen.log_segments AS s WHERE s.partition_id = p.id) WHERE p.id = $1`, pid)
 }
 
-func minutesAgo(n float64) store.SeekTo {
-	return store.SeekTo{At: time.Now().Add(-time.Duration(n * float64(time.Minute)))}
+func minutesAgo(n float64) admin.SeekTo {
+	return admin.SeekTo{At: time.Now().Add(-time.Duration(n * float64(time.Minute)))}
 }
 
 func TestSeekGoesToTheSegmentOfATime(t *testing.T) {
@@ -71,7 +72,7 @@ func TestSeekGoesToTheSegmentOfATime(t *testing.T) {
 	pid := b.partition() // segments at offsets 0, 2, 3 and 6, aged 7, 5, 4 and 1 minutes
 	b.aged(pid)
 	for name, c := range map[string]struct {
-		to   store.SeekTo
+		to   admin.SeekTo
 		want int64
 	}{
 		"the end":                 {toEnd, 7},
@@ -81,7 +82,7 @@ func TestSeekGoesToTheSegmentOfATime(t *testing.T) {
 		"the newest segment":      {minutesAgo(3), 5},
 		"after all of them":       {minutesAgo(0), 7},
 		"a time that is to come":  {minutesAgo(-60), 7},
-		"the end before the time": {store.SeekTo{End: true, At: time.Unix(0, 0)}, 7},
+		"the end before the time": {admin.SeekTo{End: true, At: time.Unix(0, 0)}, 7},
 	} {
 		b.exec(`DELETE FROM queen.log_consumers`)
 		answer := b.seek("q", "g", c.to)
@@ -103,7 +104,7 @@ func TestSeekResponseFormat(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.partition()
-	at := store.SeekTo{At: time.Date(2026, 3, 4, 5, 6, 7, 891_234_000, time.UTC)}
+	at := admin.SeekTo{At: time.Date(2026, 3, 4, 5, 6, 7, 891_234_000, time.UTC)}
 	require.Equal(t, map[string]any{
 		"success": true, "consumerGroup": "g", "queueName": "q", "seekToEnd": false,
 		"targetTimestamp": "2026-03-04T05:06:07.891Z", "partitionsUpdated": 1.0,
@@ -222,7 +223,7 @@ func TestSeekWaitsForCursorLocksButNotPushes(t *testing.T) {
 	done := make(chan error, 1)
 	b.whileRunning(fmt.Sprintf(`UPDATE queen.log_consumers SET committed = 5 WHERE partition_id = '%s'`, pid), func() {
 		go func() {
-			_, err := b.store.SeekStep(context.Background(), store.DefaultTenant(), "q", "g", epoch, store.GroupStep{})
+			_, err := b.store.SeekStep(context.Background(), store.DefaultTenant(), "q", "g", epoch, admin.GroupStep{})
 			done <- err
 		}()
 	})
@@ -295,7 +296,7 @@ func TestConcurrentEmptyScanDoesNotHideRewoundMessages(t *testing.T) {
 		done := make(chan error, 1)
 		b.whileRunning(scan, func() {
 			go func() {
-				_, err := b.store.SeekStep(context.Background(), store.DefaultTenant(), "q", "g", epoch, store.GroupStep{})
+				_, err := b.store.SeekStep(context.Background(), store.DefaultTenant(), "q", "g", epoch, admin.GroupStep{})
 				done <- err
 			}()
 		})
@@ -430,15 +431,15 @@ func TestGroupChangesUnderConcurrentTraffic(t *testing.T) {
 	tenant := store.DefaultTenant()
 	work := []func(i int) error{
 		func(int) error {
-			_, err := b.store.SeekStep(ctx, tenant, "q", "g", epoch, store.GroupStep{})
+			_, err := b.store.SeekStep(ctx, tenant, "q", "g", epoch, admin.GroupStep{})
 			return err
 		},
 		func(int) error {
-			_, err := b.store.SeekStep(ctx, tenant, "q", "g", toEnd, store.GroupStep{})
+			_, err := b.store.SeekStep(ctx, tenant, "q", "g", toEnd, admin.GroupStep{})
 			return err
 		},
 		func(int) error {
-			_, err := b.store.DeleteGroupStep(ctx, tenant, "q", "g", true, store.GroupStep{})
+			_, err := b.store.DeleteGroupStep(ctx, tenant, "q", "g", true, admin.GroupStep{})
 			return err
 		},
 		func(i int) error {

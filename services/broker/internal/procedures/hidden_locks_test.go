@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -63,12 +65,12 @@ func TestADeletionWaitsForAnAckAndThePopThatSharesItsTransaction(t *testing.T) {
 
 func TestDeletionWaitsForATransactionThatWritesAPartitionTwice(t *testing.T) {
 	t.Parallel()
-	for name, write := range map[string]func(context.Context, *store.Store) error{
-		"bundle": func(ctx context.Context, s *store.Store) error {
+	for name, write := range map[string]func(context.Context, *calls.All) error{
+		"bundle": func(ctx context.Context, s *calls.All) error {
 			_, err := s.PushBundle(ctx, []store.PushSegment{segment("q", "p", 2), segment("q", "p", 3)}, store.WaitForLocks)
 			return err
 		},
-		"transaction": func(ctx context.Context, s *store.Store) error {
+		"transaction": func(ctx context.Context, s *calls.All) error {
 			_, err := s.Transaction(ctx, store.Transaction{
 				Tenant: store.DefaultTenant(), Pushes: []store.TxPush{txPush("q", "p", 2), txPush("q", "p", 3)},
 			})
@@ -160,7 +162,7 @@ func TestAGroupsDeletionThatWaitsForACursorHoldsNoRecord(t *testing.T) {
 	release := b.hold(`SELECT FROM queen.log_consumers FOR UPDATE`)
 	var group errgroup.Group
 	group.Go(func() error {
-		return failure(b.store.DeleteGroupStep(t.Context(), store.DefaultTenant(), "q", "g", true, store.GroupStep{}))
+		return failure(b.store.DeleteGroupStep(t.Context(), store.DefaultTenant(), "q", "g", true, admin.GroupStep{}))
 	})
 	b.waiting(1)
 	b.promptly(`SELECT FROM queen.consumer_groups_metadata FOR UPDATE`)

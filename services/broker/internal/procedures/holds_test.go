@@ -10,12 +10,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
 
-func scopeOf(group, partition string) store.Scope {
-	return store.Scope{Tenant: store.DefaultTenant(), Queue: "q", Group: group, Partition: partition}
+func scopeOf(group, partition string) admin.TenantScope {
+	return admin.TenantScope{Tenant: store.DefaultTenant(), Queue: "q", Group: group, Partition: partition}
 }
 
 func (b *bench) hasPauses() bool {
@@ -51,7 +52,7 @@ func TestManyHaltedPartitionsAreListedAndResumedInSteps(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.queued(segment("q", "free", 1))
-	n := longtest.Pick(store.GroupStepLanes+1, 100_001)
+	n := longtest.Pick(admin.GroupStepLanes+1, 100_001)
 	b.exec(`WITH p AS (
 			INSERT INTO queen.log_partitions (queue_id, name, last_offset)
 			SELECT id, lpad(i::TEXT, 6, '0'), 0 FROM queen.queues, generate_series(1, $1) AS i RETURNING id)
@@ -59,18 +60,18 @@ func TestManyHaltedPartitionsAreListedAndResumedInSteps(t *testing.T) {
 	_, err := b.store.Pause(t.Context(), scopeOf("g", ""), time.Time{})
 	require.NoError(t, err)
 
-	page, _, err := b.store.Stuck(t.Context(), store.StuckFilter{Scope: scopeOf("g", ""), After: "000100", Limit: 1000})
+	page, _, err := b.store.Stuck(t.Context(), admin.StuckFilter{TenantScope: scopeOf("g", ""), After: "000100", Limit: 1000})
 	require.NoError(t, err)
 	require.Len(t, page.Partitions, 1000)
 	require.Equal(t, []string{"000101", "001100"}, []string{page.Partitions[0].Partition, page.Next})
 
-	steps, step := 0, store.GroupStep{More: true}
+	steps, step := 0, admin.GroupStep{More: true}
 	for ; step.More; steps++ {
 		require.True(t, b.hasPauses(), "the last step ends the pause")
 		step, err = b.store.ResumeStep(t.Context(), scopeOf("g", ""), step)
 		require.NoError(t, err)
 	}
-	require.Equal(t, n/store.GroupStepLanes+1, steps)
+	require.Equal(t, n/admin.GroupStepLanes+1, steps)
 	var result struct{ PartitionsResumed int }
 	require.NoError(t, json.Unmarshal(step.Answer, &result))
 	require.Equal(t, n, result.PartitionsResumed)

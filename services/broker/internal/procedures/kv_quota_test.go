@@ -7,13 +7,14 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
 func TestKVQuotas(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	quotas := func(n int) []store.KVQuota {
+	quotas := func(n int) []limits.KVQuota {
 		out, err := b.store.KVQuotas(t.Context(), n)
 		require.NoError(t, err)
 		return out
@@ -32,11 +33,11 @@ func TestKVQuotas(t *testing.T) {
 		order = append(order, q.Tenant[15])
 	}
 	require.Equal(t, []byte{3, 2, 1, 6, 5, 4}, order, "the granted, then the closest to a limit, then the largest")
-	require.Equal(t, store.KVQuota{
+	require.Equal(t, limits.KVQuota{
 		Tenant: tenant(1), Granted: true, Enabled: true, MaxRows: ptr[int64](100), MaxBytes: ptr[int64](1000), MaxTimers: ptr[int64](10), MaxHorizonS: ptr[int64](60),
 		MaxReadsPerSec: ptr[int64](5), MaxWritesPerSec: ptr[int64](6), KVRows: 20, KVBytes: 10, TimerRows: 1, ComputedAtMs: 1893456000123,
 	}, all[2])
-	require.Equal(t, store.KVQuota{Tenant: tenant(6), Granted: true, Enabled: true}, all[3])
+	require.Equal(t, limits.KVQuota{Tenant: tenant(6), Granted: true, Enabled: true}, all[3])
 	require.False(t, all[1].Enabled)
 	require.Equal(t, []any{false, true}, []any{all[4].Granted, all[4].Enabled}, "without a quota")
 	require.Len(t, quotas(2), 2)

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/browse"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -118,7 +119,7 @@ func TestAWriteThatLeavesTheIndexAloneIsFound(t *testing.T) {
 	require.Equal(t, []recentPartition{{PartitionRef: store.PartitionRef{ID: written.PartitionID, Name: "written"}}}, recent, "a lost hint")
 
 	require.Equal(t, []string{"written"}, b.sweep("q", &before, 5), "changed partitions")
-	listed := b.bench.list(store.MessageFilter{Scope: sqlcall.WholeTenant(tenant), From: before, Limit: 5})
+	listed := b.bench.list(browse.MessageFilter{Scope: sqlcall.WholeTenant(tenant), From: before, Limit: 5})
 	require.Equal(t, []string{written.PartitionID.String() + "/1/0"}, listed.places())
 	detail := read[struct{ LastWriteAt time.Time }](t)(b.store.PartitionDetail(ctx, tenant, "q", "written"))
 	require.WithinDuration(t, written.CreatedAt, detail.LastWriteAt, time.Millisecond)

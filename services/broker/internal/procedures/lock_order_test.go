@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
@@ -125,7 +126,7 @@ func (s *swarm) kinds() map[string]func(context.Context) error {
 			if rand.IntN(2) == 0 {
 				return failure(s.store.SeekPartition(ctx, tenant, s.queue(), s.partition(), s.group(), oneOf(epoch, toEnd)))
 			}
-			return failure(s.store.SeekStep(ctx, tenant, s.queue(), s.group(), oneOf(epoch, toEnd), store.GroupStep{}))
+			return failure(s.store.SeekStep(ctx, tenant, s.queue(), s.group(), oneOf(epoch, toEnd), admin.GroupStep{}))
 		},
 		"delete group": func(ctx context.Context) error {
 			if rand.IntN(3) == 0 {
@@ -136,10 +137,10 @@ func (s *swarm) kinds() map[string]func(context.Context) error {
 					return failure(conn.Exec(ctx, `SELECT queen.log_delete_consumer_group_v1($1)`, s.group()))
 				})
 			}
-			return failure(s.store.DeleteGroupStep(ctx, tenant, s.queue(), s.group(), oneOf(true, false), store.GroupStep{}))
+			return failure(s.store.DeleteGroupStep(ctx, tenant, s.queue(), s.group(), oneOf(true, false), admin.GroupStep{}))
 		},
 		"holds": func(ctx context.Context) error {
-			at := store.Scope{Tenant: tenant, Queue: s.queue(), Group: s.group(), Partition: s.partition()}
+			at := admin.TenantScope{Tenant: tenant, Queue: s.queue(), Group: s.group(), Partition: s.partition()}
 			switch rand.IntN(5) {
 			case 0:
 				at.Partition = oneOf("", at.Partition)
@@ -147,7 +148,7 @@ func (s *swarm) kinds() map[string]func(context.Context) error {
 			case 1:
 				return failure(s.store.ResumePartition(ctx, at))
 			case 2:
-				return failure(s.store.ResumeStep(ctx, at, store.GroupStep{}))
+				return failure(s.store.ResumeStep(ctx, at, admin.GroupStep{}))
 			case 3:
 				return errors.Join(failure(s.store.BeginSkip(ctx, at, nil)), s.store.EndSkip(ctx, at))
 			}
@@ -293,8 +294,8 @@ func (s *swarm) purge(ctx context.Context) error {
 	if err := s.deadLetters(ctx); err != nil {
 		return err
 	}
-	p := store.Purge{Tenant: store.DefaultTenant(), Queue: s.queue(), Partition: oneOf("", s.partition())}
-	return failure(s.store.PurgeStep(ctx, p, oneOf(store.PurgeMessages, store.PurgeMessages, store.PurgeDeadLetters), store.PurgeStep{}))
+	p := admin.PurgeTarget{Tenant: store.DefaultTenant(), Queue: s.queue(), Partition: oneOf("", s.partition())}
+	return failure(s.store.PurgeStep(ctx, p, oneOf(admin.PurgeMessages, admin.PurgeMessages, admin.PurgeDeadLetters), admin.PurgeStep{}))
 }
 
 // redrive moves a queue's dead letters into two partitions of any queue.

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
@@ -33,13 +34,13 @@ func TestMain(m *testing.M) {
 type bench struct {
 	t     *testing.T
 	db    *pgdb.DB
-	store *store.Store
+	store *calls.All
 }
 
 func setup(t *testing.T) *bench {
 	t.Helper()
 	db := pgtest.New(t)
-	b := &bench{t: t, db: db, store: store.New(db)}
+	b := &bench{t: t, db: db, store: calls.New(db)}
 	// Most tests push to a new queue, and fail a message only to get it again or to make a dead letter.
 	b.exec(`ALTER TABLE queen.queues ALTER retry_limit SET DEFAULT 3, ALTER retry_delay SET DEFAULT 0, ALTER retry_backoff SET DEFAULT 1`)
 	return b

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/browse"
 	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
@@ -39,7 +40,7 @@ func (l listed) places() []string {
 	return out
 }
 
-func (b *bench) list(f store.MessageFilter) listed {
+func (b *bench) list(f browse.MessageFilter) listed {
 	b.t.Helper()
 	if f.Tenant == uuid.Nil {
 		f.Scope = sqlcall.WholeTenant(store.DefaultTenant())
@@ -61,7 +62,7 @@ func TestListedMessageFields(t *testing.T) {
 	b.exec(`UPDATE queen.log_partitions SET last_write_at = '2026-05-01 10:00:00Z'`)
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at) VALUES
 		($1, '__QUEUE_MODE__', -1, '2999-01-01Z'), ($1, 'a', 0, NULL), ($1, 'b', -1, NULL)`, pid)
-	doc, err := b.store.ListMessages(t.Context(), store.MessageFilter{
+	doc, err := b.store.ListMessages(t.Context(), browse.MessageFilter{
 		Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: time.Date(2026, 5, 1, 10, 0, 0, 0, time.UTC), To: time.Date(2026, 5, 1, 10, 0, 0, 0, time.UTC),
 	})
 	require.NoError(t, err)
@@ -95,7 +96,7 @@ func TestListingModeFollowsConsumers(t *testing.T) {
 		for _, g := range c.groups {
 			b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group) VALUES ($1, $2)`, pid, g)
 		}
-		require.JSONEq(t, c.want, string(b.list(store.MessageFilter{Queue: q}).Mode))
+		require.JSONEq(t, c.want, string(b.list(browse.MessageFilter{Queue: q}).Mode))
 	}
 }
 
@@ -149,7 +150,7 @@ func TestListingsOfManyQueuesMatchTableScan(t *testing.T) {
 		SELECT p.id, 'g', CASE WHEN q.name = 'q7' THEN -1 ELSE 1 END, CASE WHEN q.name = 'q7' AND p.name = 'p3' THEN now() + INTERVAL '1 hour' END
 		FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id`)
 	for status, most := range map[string]int{"": 50, "completed": 50, "pending": 6, "processing": 2} {
-		f := store.MessageFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Status: status, Limit: 50}
+		f := browse.MessageFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Status: status, Limit: 50}
 		want := b.plain(f)
 		require.Equal(t, want[:most], b.list(f).places(), "%q", status)
 	}
@@ -196,9 +197,9 @@ func (b *bench) fill(r *rand.Rand) {
 	}
 }
 
-func randomFilter(r *rand.Rand) store.MessageFilter {
+func randomFilter(r *rand.Rand) browse.MessageFilter {
 	pick := func(values ...string) string { return values[r.IntN(len(values))] }
-	f := store.MessageFilter{
+	f := browse.MessageFilter{
 		Scope: sqlcall.WholeTenant(store.DefaultTenant()),
 		Queue: pick("", "", "n0.q0", "n1.q1", "n0.q2"), Partition: pick("", "", "p1", "p2"), Namespace: pick("", "", "n0"), Task: pick("", "", "q1"),
 		Status: pick("", "", "pending", "processing", "completed", "dead_letter"),
@@ -213,7 +214,7 @@ func randomFilter(r *rand.Rand) store.MessageFilter {
 }
 
 // plain computes the expected listing by scanning the tables.
-func (b *bench) plain(f store.MessageFilter) []string {
+func (b *bench) plain(f browse.MessageFilter) []string {
 	b.t.Helper()
 	var out []string
 	b.one([]any{&out}, `
@@ -252,10 +253,10 @@ func TestPagesAreStableWhileMessagesArrive(t *testing.T) {
 	for i := range 9 {
 		b.queued(fresh("q", fmt.Sprint("p", i%3), 2))
 	}
-	want := b.list(store.MessageFilter{}).places()
+	want := b.list(browse.MessageFilter{}).places()
 	require.Len(t, want, 18)
 	got := []string{}
-	for f := (store.MessageFilter{Limit: 4}); ; {
+	for f := (browse.MessageFilter{Limit: 4}); ; {
 		page := b.list(f)
 		got = append(got, page.places()...)
 		if f.After = page.Next; f.After == "" {
@@ -278,7 +279,7 @@ func TestThePartitionsOfAPageAreBounded(t *testing.T) {
 		b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset) SELECT q.id, 'l' || i, 0 FROM queen.queues AS q CROSS JOIN generate_series(1, $1::int) AS i
 			ON CONFLICT DO NOTHING`, n)
 	}
-	f := store.MessageFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), To: time.Now().Add(-20 * time.Minute)}
+	f := browse.MessageFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), To: time.Now().Add(-20 * time.Minute)}
 	partitions(16383)
 	require.Len(t, b.list(f).Messages, 1)
 	partitions(16384)
@@ -302,7 +303,7 @@ func TestListingPagesManyPartitionsWrittenInOneSecond(t *testing.T) {
 	b.exec(`INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
 		SELECT p.id, 0, 0, p.last_write_at, decode(repeat('00', 16), 'hex') FROM queen.log_partitions AS p WHERE p.name <> 'p'`)
 	seen := map[string]bool{}
-	f := store.MessageFilter{Limit: 1000}
+	f := browse.MessageFilter{Limit: 1000}
 	for range 4 {
 		page := b.list(f)
 		require.Equal(t, 1000, page.Total)
@@ -323,12 +324,12 @@ func TestAMessageIsFoundByItsHash(t *testing.T) {
 		b.queued(segment("q", "p", uint64(100+i)))
 	}
 	b.queued(segment("q", "p", 3, 9))
-	find := func(tenant uuid.UUID, id uint64) (store.Place, bool) {
+	find := func(tenant uuid.UUID, id uint64) (browse.Place, bool) {
 		place, found, err := b.store.FindMessage(t.Context(), tenant, pid, [16]byte(hash(id)))
 		require.NoError(t, err)
 		return place, found
 	}
-	for id, want := range map[uint64]store.Place{
+	for id, want := range map[uint64]browse.Place{
 		2: {Offset: 1, Known: true}, 3: {Offset: 203, Known: true}, 150: {Offset: 53, Known: true}, 77: {},
 	} {
 		got, found := find(store.DefaultTenant(), id)
@@ -341,7 +342,7 @@ func TestAMessageIsFoundByItsHash(t *testing.T) {
 	b.exec(`DELETE FROM queen.log_txns WHERE base_offset = 0`)
 	b.exec(`UPDATE queen.log_partitions SET txns_start = 3`)
 	got, _ := find(store.DefaultTenant(), 1)
-	require.Equal(t, store.Place{Floor: 3}, got)
+	require.Equal(t, browse.Place{Floor: 3}, got)
 }
 
 func TestSegmentsAreReadWithinABudget(t *testing.T) {

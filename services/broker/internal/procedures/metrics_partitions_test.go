@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/reports"
 	"github.com/queenmq/queen/services/internal/schema"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
@@ -133,7 +134,7 @@ func (b *metricsBench) history(partition any, kind string, at time.Time, message
 		partition, kind, at, messages)
 }
 
-func (b *metricsBench) series(f store.TimeseriesFilter) string {
+func (b *metricsBench) series(f reports.TimeseriesFilter) string {
 	b.t.Helper()
 	f.Scope = sqlcall.WholeTenant(store.DefaultTenant())
 	doc, err := b.store.RetentionTimeseries(b.t.Context(), f)
@@ -170,7 +171,7 @@ func TestTheRetentionSeries(t *testing.T) {
 	b.history(b.a, "retention", minute(-0.1), 10_000)
 	b.history(b.a, "retention", minute(6.1), 10_000)
 
-	f := store.TimeseriesFilter{From: from, To: minute(6)}
+	f := reports.TimeseriesFilter{From: from, To: minute(6)}
 	const window = `"timeRange": {"from": "2026-05-01T12:00:00.000Z", "to": "2026-05-01T12:06:00.000Z"}, "bucketMinutes": 1`
 	require.JSONEq(t, `{`+window+`, "totals": `+point("", 112, 20, 3, 135, 5)+`, "series": [`+
 		point("2026-05-01T12:00:00.000Z", 100, 20, 0, 120, 2)+`, `+
@@ -200,7 +201,7 @@ func TestTheBucketsOfASeriesFollowItsWindow(t *testing.T) {
 		{24 * time.Hour, 15, "13:15"}, {24*time.Hour + time.Second, 60, "13:00"},
 		{7 * 24 * time.Hour, 60, "13:00"}, {7*24*time.Hour + time.Second, 360, "12:00"},
 	} {
-		doc := object(t, []byte(b.series(store.TimeseriesFilter{From: at, To: at.Add(c.window)})))
+		doc := object(t, []byte(b.series(reports.TimeseriesFilter{From: at, To: at.Add(c.window)})))
 		require.EqualValues(t, c.minutes, doc["bucketMinutes"], c.window)
 		require.Contains(t, fmt.Sprint(doc["series"]), "bucket:2026-05-01T"+c.bucket+":00.000Z", c.window)
 	}
@@ -211,7 +212,7 @@ func TestRetentionSeriesDefaultsToLastHour(t *testing.T) {
 	b := setupMetrics(t)
 	b.history(b.a, "retention", time.Now().Add(-59*time.Minute), 1)
 	b.history(b.a, "retention", time.Now().Add(-61*time.Minute), 10)
-	totals, ok := object(t, []byte(b.series(store.TimeseriesFilter{})))["totals"].(map[string]any)
+	totals, ok := object(t, []byte(b.series(reports.TimeseriesFilter{})))["totals"].(map[string]any)
 	require.True(t, ok)
 	require.EqualValues(t, 1, totals["totalMsgs"])
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/broker/internal/features/reports"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/sqltest"
@@ -363,7 +364,7 @@ func TestSystemMetricsHaveForwardingOnlyWhereItWasReported(t *testing.T) {
 	_, err := b.store.FlushMetrics(t.Context(), &f)
 	require.NoError(t, err)
 
-	text, err := b.store.SystemMetrics(t.Context(), store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant())})
+	text, err := b.store.SystemMetrics(t.Context(), reports.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant())})
 	require.NoError(t, err)
 	var got struct {
 		Replicas []struct {

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
@@ -29,7 +30,7 @@ func BenchmarkPopList(b *testing.B) {
 
 func benchmarkPopList(b *testing.B, partitions, segments, messages, size int) {
 	db := pgtest.New(b)
-	st := store.New(db)
+	st := calls.New(db)
 	names := make([]string, partitions)
 	do := func(sql string, args ...any) {
 		require.NoError(b, db.Do(b.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
@@ -113,7 +114,7 @@ func TestConcurrentPopsDeliverEachPartitionInOrder(t *testing.T) {
 		ON p.id = c.partition_id WHERE c.committed = p.last_offset AND c.worker_id IS NULL`))
 }
 
-func anyPop(ctx context.Context, s *store.Store, n int, names []string, p store.Pop) ([]store.Popped, error) {
+func anyPop(ctx context.Context, s *calls.All, n int, names []string, p store.Pop) ([]store.Popped, error) {
 	switch n % 4 {
 	case 0:
 		return s.PopWildcard(ctx, "q", p)

@@ -6,6 +6,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
@@ -95,7 +96,7 @@ func TestDeletingAGroupStopsItsSeeding(t *testing.T) {
 	for _, metadata := range []bool{true, false} {
 		b := setupPop(t)
 		b.subscribePaged()
-		_, err := b.store.DeleteGroupStep(t.Context(), store.DefaultTenant(), "q", "g", metadata, store.GroupStep{})
+		_, err := b.store.DeleteGroupStep(t.Context(), store.DefaultTenant(), "q", "g", metadata, admin.GroupStep{})
 		require.NoError(t, err)
 		require.Zero(t, b.seedRest())
 	}

@@ -6,15 +6,16 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/reports"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
 // ratesOf returns the rates by queue, with the ages separated out.
-func (b *metricsBench) ratesOf(maxQueues int) (rates map[string]store.QueueRate, ages map[string]float64) {
+func (b *metricsBench) ratesOf(maxQueues int) (rates map[string]reports.QueueRate, ages map[string]float64) {
 	b.t.Helper()
 	m, err := b.store.PrometheusMetrics(b.t.Context(), maxQueues)
 	require.NoError(b.t, err)
-	rates, ages = map[string]store.QueueRate{}, map[string]float64{}
+	rates, ages = map[string]reports.QueueRate{}, map[string]float64{}
 	for _, r := range m.Rates {
 		require.NotContains(b.t, rates, r.Queue)
 		ages[r.Queue], r.AgeSeconds = r.AgeSeconds, 0
@@ -41,7 +42,7 @@ func TestRatesAreThoseOfTheLastMinute(t *testing.T) {
 	b.exec(`INSERT INTO queen.queue_lag_metrics (bucket_time, queue_id, partitions_deleted) SELECT date_trunc('minute', now()), $1, 9`, b.queueID("slow"))
 
 	rates, ages := b.ratesOf(10)
-	require.Equal(t, map[string]store.QueueRate{
+	require.Equal(t, map[string]reports.QueueRate{
 		"busy": {
 			Queue: "busy", PushRequests: 1, PushMessages: 2, PopMessages: 2, PopEmpty: 5,
 			AckSuccess: 6, AckFailed: 7, Transactions: 8, AvgLagMillis: 3, MaxLagMillis: 4,
@@ -75,7 +76,7 @@ func TestAnInstallationThatIsNewHasNoMetrics(t *testing.T) {
 	b := setup(t)
 	m, err := b.store.PrometheusMetrics(t.Context(), 10)
 	require.NoError(t, err)
-	require.Equal(t, store.PrometheusMetrics{Rates: []store.QueueRate{}, DeadLetters: []store.QueueDeadLetters{}}, m)
+	require.Equal(t, reports.PrometheusMetrics{Rates: []reports.QueueRate{}, DeadLetters: []reports.QueueDeadLetters{}}, m)
 }
 
 // Queues with the same name count as one, and the oldest queues keep their own series. A queue that
@@ -99,18 +100,18 @@ func TestOldestQueuesHaveTheirOwnSeries(t *testing.T) {
 	}
 
 	rates, _ := b.ratesOf(3)
-	require.Equal(t, store.QueueRate{Queue: "z", PushRequests: 11, PopMessages: 4, AvgLagMillis: 2000, MaxLagMillis: 5000}, rates["z"])
-	require.Equal(t, store.QueueRate{Queue: "other", PushRequests: 11_100}, rates["other"])
+	require.Equal(t, reports.QueueRate{Queue: "z", PushRequests: 11, PopMessages: 4, AvgLagMillis: 2000, MaxLagMillis: 5000}, rates["z"])
+	require.Equal(t, reports.QueueRate{Queue: "other", PushRequests: 11_100}, rates["other"])
 	require.Len(t, rates, 2, "b did nothing")
 
 	b.refresh()
 	for _, how := range []string{"counted", "refreshed"} {
 		m, err := b.store.PrometheusMetrics(t.Context(), 3)
 		require.NoError(t, err)
-		require.ElementsMatch(t, []store.QueueDeadLetters{{"z", 2}, {"b", 0}, {"other", 4}}, m.DeadLetters, how)
+		require.ElementsMatch(t, []reports.QueueDeadLetters{{"z", 2}, {"b", 0}, {"other", 4}}, m.DeadLetters, how)
 		m, err = b.store.PrometheusMetrics(t.Context(), 0)
 		require.NoError(t, err)
-		require.Equal(t, []store.QueueDeadLetters{{"other", 6}}, m.DeadLetters, how)
+		require.Equal(t, []reports.QueueDeadLetters{{"other", 6}}, m.DeadLetters, how)
 		// Rows without a partition make the index large without changing the counts.
 		b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT gen_random_uuid(), 'g', n FROM generate_series(1, 40000) AS n`)
 	}

@@ -6,12 +6,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
-func (b *bench) purgeStep(last store.PurgeStep) store.PurgeStep {
+func (b *bench) purgeStep(last admin.PurgeStep) admin.PurgeStep {
 	b.t.Helper()
-	step, err := b.store.PurgeStep(b.t.Context(), store.Purge{Tenant: store.DefaultTenant(), Queue: "q"}, store.PurgeMessages, last)
+	step, err := b.store.PurgeStep(b.t.Context(), admin.PurgeTarget{Tenant: store.DefaultTenant(), Queue: "q"}, admin.PurgeMessages, last)
 	require.NoError(b.t, err)
 	return step
 }
@@ -24,7 +25,7 @@ func TestPurgeKeepsWhatIsPushedBetweenItsSteps(t *testing.T) {
 	b.cursorAt(pid, "g", -1)
 	b.exec(`UPDATE queen.log_consumers SET halted_offset = 0, failed_at = now(), last_error = 'private'`)
 
-	step := b.purgeStep(store.PurgeStep{})
+	step := b.purgeStep(admin.PurgeStep{})
 	require.Equal(t, []any{int64(4), true, []string{"g"}}, []any{step.Deleted, step.More, step.Groups}, "a step ends at 32 MiB")
 	require.EqualValues(t, 5, b.count(`SELECT committed FROM queen.log_consumers WHERE halted_offset IS NULL AND last_error IS NULL`),
 		"the group does not get the messages behind the halted one")
@@ -42,6 +43,6 @@ func TestPurgeAfterTheClockSteppedBack(t *testing.T) {
 	b := setup(t)
 	pid := b.shared().Fill("q", "p", 1, time.Hour, -time.Hour)
 	b.exec(`UPDATE queen.log_partitions SET last_write_at = (SELECT max(created_at) FROM queen.log_segments)`)
-	require.EqualValues(t, 2, b.purgeStep(store.PurgeStep{}).Deleted)
+	require.EqualValues(t, 2, b.purgeStep(admin.PurgeStep{}).Deleted)
 	require.Empty(t, b.shared().Bases(pid))
 }

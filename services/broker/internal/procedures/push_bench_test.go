@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
@@ -32,7 +33,7 @@ func benchmarkPushBundle(b *testing.B, partitions int) {
 	var pids []uuid.UUID
 	for i := range partitions {
 		s := fresh("q", strconv.Itoa(i), 10)
-		v, err := store.New(db).PushBundle(b.Context(), []store.PushSegment{s}, store.WaitForLocks)
+		v, err := calls.New(db).PushBundle(b.Context(), []store.PushSegment{s}, store.WaitForLocks)
 		require.NoError(b, err)
 		queues, names, pids = append(queues, s.Queue), append(names, s.Partition), append(pids, v[0].PartitionID)
 		hashes, blobs = append(hashes, s.Hashes), append(blobs, make([]byte, 1000))

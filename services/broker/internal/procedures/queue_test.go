@@ -13,6 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/broker/internal/features/reports"
+	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
@@ -227,7 +229,7 @@ func TestQueueSettings(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, ok)
 	require.NotEqual(t, uuid.Nil, q.ID)
-	require.Equal(t, store.QueueSettings{ID: q.ID, DedupWindow: 3600, LeaseTime: 60}, q)
+	require.Equal(t, queues.QueueSettings{ID: q.ID, DedupWindow: 3600, LeaseTime: 60}, q)
 
 	b.configure("q", `{"dedupWindowSeconds": 5, "minPopWaitTime": 6, "windowBuffer": 7, "delayedProcessing": 8, "leaseTime": 9}`, false)
 	b.exec(`UPDATE queen.queues SET encryption_enabled = TRUE`) // the option needs a key
@@ -235,7 +237,7 @@ func TestQueueSettings(t *testing.T) {
 	q, ok, err = b.store.QueueSettings(t.Context(), store.DefaultTenant(), "q")
 	require.NoError(t, err)
 	require.True(t, ok)
-	require.Equal(t, store.QueueSettings{
+	require.Equal(t, queues.QueueSettings{
 		ID: id, DedupWindow: 5, EncryptionEnabled: true, MinPopWaitMillis: 6, WindowBuffer: 7, DelayedProcessing: 8, LeaseTime: 9,
 	}, q)
 	_, ok, err = b.store.QueueSettings(t.Context(), uuid.New(), "q")
@@ -303,7 +305,7 @@ func TestListQueues(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	list := func(tenant uuid.UUID) []any {
-		doc, err := b.store.ListQueues(t.Context(), sqlcall.WholeTenant(tenant), store.QueueList{})
+		doc, err := b.store.ListQueues(t.Context(), sqlcall.WholeTenant(tenant), reports.QueueList{})
 		require.NoError(t, err)
 		return object(t, doc)["queues"].([]any)
 	}
@@ -343,7 +345,7 @@ func TestListQueuesReportsKeyAndTimerUsage(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	list := func(tenant uuid.UUID) string {
-		doc, err := b.store.ListQueues(t.Context(), sqlcall.WholeTenant(tenant), store.QueueList{})
+		doc, err := b.store.ListQueues(t.Context(), sqlcall.WholeTenant(tenant), reports.QueueList{})
 		require.NoError(t, err)
 		return string(doc)
 	}
@@ -462,7 +464,7 @@ func TestListQueuesFromTheLastRefresh(t *testing.T) {
 	b.exec(`SELECT queen.log_stats_bytes_write_v1(ARRAY[id], '{1}', '{1}') FROM queen.queues`)
 	b.push(segment("q", "r", 1, 2, 3))
 	list := func(cached bool) document {
-		doc, err := b.store.ListQueues(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), store.QueueList{Cached: cached})
+		doc, err := b.store.ListQueues(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), reports.QueueList{Cached: cached})
 		return read[document](t)(doc, err)["queues"].([]any)[0].(document)
 	}
 	require.Equal(t, []any{2.0, document{"segments": 2.0, "messages": 5.0}}, []any{list(false)["partitions"], list(false)["segments"]})

@@ -7,7 +7,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/broker/internal/features/spool"
 )
 
 func TestSpoolsHolding(t *testing.T) {
@@ -18,7 +18,7 @@ func TestSpoolsHolding(t *testing.T) {
 	version, _, _, err := f.store.Suspensions(ctx, "")
 	require.NoError(t, err)
 	type counts = map[uuid.UUID]int64
-	report := func(c store.SpoolContent) { require.NoError(t, f.store.ReportSpool(ctx, c)) }
+	report := func(c spool.Content) { require.NoError(t, f.store.ReportSpool(ctx, c)) }
 	var since time.Time
 	holding := func() map[string]int64 {
 		spools, err := f.store.SpoolsHolding(ctx, []uuid.UUID{moves}, since)
@@ -31,16 +31,16 @@ func TestSpoolsHolding(t *testing.T) {
 	}
 
 	folder := uuid.New()
-	report(store.SpoolContent{ID: folder, Broker: "replaced", Suspensions: version})
-	report(store.SpoolContent{ID: uuid.New(), Broker: "killed", Suspensions: version})
-	report(store.SpoolContent{ID: uuid.New(), Broker: "stopped empty", Stopped: true})
-	report(store.SpoolContent{ID: uuid.New(), Broker: "stopped with others", Stopped: true, Messages: counts{stays: 1}})
-	report(store.SpoolContent{ID: uuid.New(), Broker: "stopped", Stopped: true, Messages: counts{moves: 2, stays: 1}})
+	report(spool.Content{ID: folder, Broker: "replaced", Suspensions: version})
+	report(spool.Content{ID: uuid.New(), Broker: "killed", Suspensions: version})
+	report(spool.Content{ID: uuid.New(), Broker: "stopped empty", Stopped: true})
+	report(spool.Content{ID: uuid.New(), Broker: "stopped with others", Stopped: true, Messages: counts{stays: 1}})
+	report(spool.Content{ID: uuid.New(), Broker: "stopped", Stopped: true, Messages: counts{moves: 2, stays: 1}})
 	f.one([]any{&since}, `SELECT now()`)
-	report(store.SpoolContent{ID: folder, Broker: "confirms", Suspensions: version, First: true, Messages: counts{stays: 1}})
-	report(store.SpoolContent{ID: folder, Broker: "on a copy", Suspensions: version, Messages: counts{moves: 3}})
-	report(store.SpoolContent{ID: uuid.New(), Broker: "outdated"})
-	report(store.SpoolContent{ID: uuid.New(), Broker: "no key", Suspensions: version, Messages: counts{uuid.Nil: 4}})
+	report(spool.Content{ID: folder, Broker: "confirms", Suspensions: version, First: true, Messages: counts{stays: 1}})
+	report(spool.Content{ID: folder, Broker: "on a copy", Suspensions: version, Messages: counts{moves: 3}})
+	report(spool.Content{ID: uuid.New(), Broker: "outdated"})
+	report(spool.Content{ID: uuid.New(), Broker: "no key", Suspensions: version, Messages: counts{uuid.Nil: 4}})
 	require.Equal(t, map[string]int64{"killed": 0, "stopped": 2, "on a copy": 3, "outdated": 0, "no key": 4}, holding())
 
 	f.exec(`INSERT INTO queen.system_state (key, value) VALUES ('cluster_id', to_jsonb(gen_random_uuid()))`)

@@ -9,13 +9,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/broker/internal/features/sqs"
 )
 
 // sendRows sends n messages to a partition, each with a row of its own.
-func (b *bench) sendRows(q *store.SQSQueue, partition string, n, delay int) {
+func (b *bench) sendRows(q *sqs.StoredQueue, partition string, n, delay int) {
 	b.t.Helper()
-	_, _, err := b.store.SQSSend(b.t.Context(), q, store.SQSSend{SQSSegments: sqsSegments(n, partition), Delays: slices.Repeat([]*int{&delay}, n)})
+	_, _, err := b.store.SQSSend(b.t.Context(), q, sqs.SendCall{Segments: sqsSegments(n, partition), Delays: slices.Repeat([]*int{&delay}, n)})
 	require.NoError(b.t, err)
 }
 
@@ -37,10 +37,10 @@ func (b *bench) sqsRowsRead(statement string) int64 {
 }
 
 // receiveGroups receives n messages for an hour, and returns their groups. seconds have passed since the last receive.
-func (b *bench) receiveGroups(q *store.SQSQueue, n int, seconds float64) (groups string, handles []store.SQSHandle) {
+func (b *bench) receiveGroups(q *sqs.StoredQueue, n int, seconds float64) (groups string, handles []sqs.Handle) {
 	b.t.Helper()
 	b.exec(`UPDATE queen.sqs_fairness SET sampled_at = now() - make_interval(secs => $1), next_at = '-infinity'`, seconds)
-	messages := b.receiveSQS(q, store.SQSRequest{Count: n, Seconds: 3600}).Messages[0]
+	messages := b.receiveSQS(q, sqs.Claim{Count: n, Seconds: 3600}).Messages[0]
 	for _, m := range messages {
 		groups += m.Segment.Partition
 	}
@@ -50,7 +50,7 @@ func (b *bench) receiveGroups(q *store.SQSQueue, n int, seconds float64) (groups
 func TestSQSCountsReadNoBacklog(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	q := b.sqsQueue("q", false, store.SQSRules{})
+	q := b.sqsQueue("q", false, sqs.Rules{})
 	requireCounts := func(want ...int64) {
 		t.Helper()
 		visible, inFlight, delayed, err := b.store.SQSCounts(t.Context(), q)
@@ -88,7 +88,7 @@ func TestSQSCountsReadNoBacklog(t *testing.T) {
 func TestSQSQuietGroupIsFoundWithoutReadingTheNoisyBacklog(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	q := b.sqsQueue("q", false, store.SQSRules{})
+	q := b.sqsQueue("q", false, sqs.Rules{})
 	for range 20 {
 		b.sendRows(q, "n", 1000, 0)
 	}
@@ -110,7 +110,7 @@ func TestSQSQuietGroupIsFoundWithoutReadingTheNoisyBacklog(t *testing.T) {
 func TestSQSNoisyGroupWithFewerInFlightComesFirst(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	q := b.sqsQueue("q", false, store.SQSRules{})
+	q := b.sqsQueue("q", false, sqs.Rules{})
 	b.sendRows(q, "a", 500, 0)
 	for range 10 {
 		b.receiveGroups(q, 10, 0.1)
@@ -130,12 +130,12 @@ func TestSQSNoisyGroupWithFewerInFlightComesFirst(t *testing.T) {
 func TestSQSSlowGroupIsNoisyAndStillGetsItsShare(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	q := b.sqsQueue("q", false, store.SQSRules{})
+	q := b.sqsQueue("q", false, sqs.Rules{})
 	b.sendRows(q, "s", 50, 0)
 	b.sendRows(q, "f", 50, 0)
 	consume := func(n int, seconds map[string]float64) (all string) {
 		for last := ""; len(all) < n; all += last {
-			var handles []store.SQSHandle
+			var handles []sqs.Handle
 			last, handles = b.receiveGroups(q, 1, seconds[last])
 			require.NoError(t, failure(b.store.SQSDelete(t.Context(), q, handles)))
 		}
@@ -151,7 +151,7 @@ func TestSQSSlowGroupIsNoisyAndStillGetsItsShare(t *testing.T) {
 func TestSQSDeleteReadsOnlyItsOwnMessageInFlight(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	q := b.sqsQueue("q", false, store.SQSRules{})
+	q := b.sqsQueue("q", false, sqs.Rules{})
 	b.sendRows(q, "sqs-1", 1000, 0)
 	b.exec(`ANALYZE queen.sqs_messages`)
 	_, handles := b.receiveGroups(q, 500, 0)
@@ -175,7 +175,7 @@ func TestSQSCountsAreRightAfterTheClockWasSetBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			q := b.sqsQueue("q", false, store.SQSRules{})
+			q := b.sqsQueue("q", false, sqs.Rules{})
 			b.sendRows(q, "a", c.delayed, 3600)
 			b.dateAhead("1 day", "sqs_messages", "stored_at", "changed_at", "visible_at")
 			b.dateAhead("1 day", "sqs_counts", "due_at")

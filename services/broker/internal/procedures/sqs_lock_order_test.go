@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/sqs"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
@@ -61,10 +63,10 @@ func TestTheLockOrderHoldsForSQS(t *testing.T) {
 			})
 		},
 		"seek": func(ctx context.Context) error {
-			return failure(s.store.SeekStep(ctx, tenant, s.queue(), store.SQSGroup, oneOf(epoch, toEnd), store.GroupStep{}))
+			return failure(s.store.SeekStep(ctx, tenant, s.queue(), store.SQSGroup, oneOf(epoch, toEnd), admin.GroupStep{}))
 		},
 		"delete group": func(ctx context.Context) error {
-			return failure(s.store.DeleteGroupStep(ctx, tenant, s.queue(), store.SQSGroup, false, store.GroupStep{}))
+			return failure(s.store.DeleteGroupStep(ctx, tenant, s.queue(), store.SQSGroup, false, admin.GroupStep{}))
 		},
 	}
 	for pair := range slices.Chunk(shuffled(slices.Collect(maps.Keys(others))), 2) {
@@ -73,7 +75,7 @@ func TestTheLockOrderHoldsForSQS(t *testing.T) {
 			all.Go(func() error {
 				for range longtest.Pick(15, 100) {
 					err := oneOf(s.push, s.sendSQS, s.consumeSQS, s.consumeSQS, others[oneOf(pair...)])(t.Context())
-					if err := unexpected(err); err != nil && !store.SQSQueueChanged(err) {
+					if err := unexpected(err); err != nil && !sqs.QueueChanged(err) {
 						return fmt.Errorf("among %q: %w", pair, err)
 					}
 				}
@@ -92,13 +94,13 @@ func TestASendToAGroupWaitsForItsQueueWithoutALockOnItsPartition(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.exec(`ALTER FUNCTION queen.sqs_send_v1 RESET lock_timeout`)
-	q := b.sqsQueue("q", false, store.SQSRules{})
+	q := b.sqsQueue("q", false, sqs.Rules{})
 	b.sendRows(q, "group", 1, 0)
 
 	release := b.holding(`SELECT FROM queen.queues FOR UPDATE`) // as a deletion does
 	var send errgroup.Group
 	send.Go(func() error {
-		_, _, err := b.store.SQSSend(t.Context(), q, store.SQSSend{SQSSegments: sqsSegments(1, "group")})
+		_, _, err := b.store.SQSSend(t.Context(), q, sqs.SendCall{Segments: sqsSegments(1, "group")})
 		return err
 	})
 	b.waiting(1)
@@ -114,11 +116,11 @@ func TestTheLockOrderHoldsForAPushAndADeleteInTwoGroups(t *testing.T) {
 	t.Parallel()
 	for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
 		b := setup(t)
-		q := b.sqsQueue("q", true, store.SQSRules{})
-		var handles []store.SQSHandle
+		q := b.sqsQueue("q", true, sqs.Rules{})
+		var handles []sqs.Handle
 		for _, group := range order {
 			b.queued(fresh("q", group, 1))
-			handles = append(handles, sqsHandles(b.receiveSQS(q, store.SQSRequest{Count: 1, Seconds: 600}).Messages[0]...)...)
+			handles = append(handles, sqsHandles(b.receiveSQS(q, sqs.Claim{Count: 1, Seconds: 600}).Messages[0]...)...)
 		}
 		slices.Reverse(handles)
 		b.exec(`ALTER FUNCTION queen.sqs_send_v1 RESET lock_timeout; ALTER FUNCTION queen.sqs_delete_v1 RESET lock_timeout;
@@ -128,7 +130,7 @@ func TestTheLockOrderHoldsForAPushAndADeleteInTwoGroups(t *testing.T) {
 		release := b.holding(`SELECT pg_advisory_xact_lock(7)`)
 		var both errgroup.Group
 		both.Go(func() error {
-			send := store.SQSSend{SQSSegments: sqsSegments(1, order...), Keys: []uuid.UUID{{1}, {2}}, IDs: make([]uuid.UUID, 2)}
+			send := sqs.SendCall{Segments: sqsSegments(1, order...), Keys: []uuid.UUID{{1}, {2}}, IDs: make([]uuid.UUID, 2)}
 			_, _, err := b.store.SQSSend(t.Context(), q, send)
 			return err
 		})
@@ -138,15 +140,15 @@ func TestTheLockOrderHoldsForAPushAndADeleteInTwoGroups(t *testing.T) {
 		b.waiting(2)
 		release()
 		require.NoError(t, both.Wait())
-		require.Len(t, b.receiveSQS(q, store.SQSRequest{Count: 10}).Messages[0], 2)
+		require.Len(t, b.receiveSQS(q, sqs.Claim{Count: 10}).Messages[0], 2)
 	}
 }
 
 // anySQS returns a random queue, or nil if it has just been deleted.
-func (s *swarm) anySQS(ctx context.Context) (q *store.SQSQueue, err error) {
+func (s *swarm) anySQS(ctx context.Context) (q *sqs.StoredQueue, err error) {
 	name := s.queue()
 	if q, err = s.store.SQSQueue(ctx, store.DefaultTenant(), name); err == nil && (q == nil || q.Adopting) {
-		q, err = s.createSQS(ctx, name, oneOf(true, false), store.SQSRules{})
+		q, err = s.createSQS(ctx, name, oneOf(true, false), sqs.Rules{})
 	}
 	if err != nil || q == nil || q.Adopting {
 		return nil, err
@@ -159,7 +161,7 @@ func (s *swarm) sendSQS(ctx context.Context) error {
 	if q == nil {
 		return err
 	}
-	in := store.SQSSend{SQSSegments: sqsSegments(2, s.partitions()[:2]...), Delays: oneOf(nil, make([]*int, 4), []*int{nil, new(7200), new(0), new(9000)}), IDs: make([]uuid.UUID, 4)}
+	in := sqs.SendCall{Segments: sqsSegments(2, s.partitions()[:2]...), Delays: oneOf(nil, make([]*int, 4), []*int{nil, new(7200), new(0), new(9000)}), IDs: make([]uuid.UUID, 4)}
 	for _, n := range rand.Perm(200)[:4] {
 		in.Keys = append(in.Keys, uuid.UUID{byte(n)})
 	}
@@ -174,7 +176,7 @@ func (s *swarm) consumeSQS(ctx context.Context) error {
 	if q == nil || target == nil {
 		return errors.Join(err, targetErr)
 	}
-	in := store.SQSReceive{Requests: []store.SQSRequest{{Count: 1 + rand.IntN(8), Seconds: 60}}, MaxMoves: 4}
+	in := sqs.ReceiveCall{Requests: []sqs.Claim{{Count: 1 + rand.IntN(8), Seconds: 60}}, MaxMoves: 4}
 	if target.ID != q.ID && rand.IntN(3) == 0 {
 		in.MoveBefore = new(time.Now())
 	} else if q.FIFO {

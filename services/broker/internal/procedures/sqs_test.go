@@ -12,15 +12,16 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/sqs"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
 // createSQS creates or adopts an SQS queue. The result is nil if another call has deleted it.
-func (b *bench) createSQS(ctx context.Context, name string, fifo bool, rules store.SQSRules) (*store.SQSQueue, error) {
+func (b *bench) createSQS(ctx context.Context, name string, fifo bool, rules sqs.Rules) (*sqs.StoredQueue, error) {
 	rules.Options, rules.Defaults = map[string]any{}, map[string]any{}
-	q := &store.SQSQueue{Tenant: store.DefaultTenant(), Name: name, FIFO: fifo, Attributes: map[string]string{}, Tags: map[string]string{}}
+	q := &sqs.StoredQueue{Tenant: store.DefaultTenant(), Name: name, FIFO: fifo, Attributes: map[string]string{}, Tags: map[string]string{}}
 	err := b.store.SQSPutQueue(ctx, q, rules)
-	for more := true; more && (err == nil || store.SQSQueueChanged(err)); {
+	for more := true; more && (err == nil || sqs.QueueChanged(err)); {
 		more, err = b.store.SQSAdoptStep(ctx, q.Tenant, name)
 	}
 	if err != nil {
@@ -29,21 +30,21 @@ func (b *bench) createSQS(ctx context.Context, name string, fifo bool, rules sto
 	return b.store.SQSQueue(ctx, q.Tenant, name)
 }
 
-func (b *bench) sqsQueue(name string, fifo bool, rules store.SQSRules) *store.SQSQueue {
+func (b *bench) sqsQueue(name string, fifo bool, rules sqs.Rules) *sqs.StoredQueue {
 	b.t.Helper()
 	q, err := b.createSQS(b.t.Context(), name, fifo, rules)
 	require.NoError(b.t, err)
 	return q
 }
 
-func (b *bench) receiveSQS(q *store.SQSQueue, requests ...store.SQSRequest) store.SQSReceived {
+func (b *bench) receiveSQS(q *sqs.StoredQueue, requests ...sqs.Claim) sqs.ReceiveResult {
 	b.t.Helper()
-	got, err := b.store.SQSReceive(b.t.Context(), q, store.SQSReceive{Requests: requests, MaxMoves: 10})
+	got, err := b.store.SQSReceive(b.t.Context(), q, sqs.ReceiveCall{Requests: requests, MaxMoves: 10})
 	require.NoError(b.t, err)
 	return got
 }
 
-func sqsSegments(count int, partitions ...string) (s store.SQSSegments) {
+func sqsSegments(count int, partitions ...string) (s sqs.Segments) {
 	for _, p := range partitions {
 		s.Partitions, s.Counts = append(s.Partitions, p), append(s.Counts, int32(count))
 		s.Hashes, s.Blobs = append(s.Hashes, make([]byte, 16*count)), append(s.Blobs, []byte{1})
@@ -51,15 +52,15 @@ func sqsSegments(count int, partitions ...string) (s store.SQSSegments) {
 	return s
 }
 
-func sqsHandles(messages ...store.SQSMessage) (handles []store.SQSHandle) {
+func sqsHandles(messages ...sqs.ClaimedMessage) (handles []sqs.Handle) {
 	for _, m := range messages {
-		handles = append(handles, m.SQSHandle)
+		handles = append(handles, m.Handle)
 	}
 	return handles
 }
 
 // sqsAddresses lists the messages of each request by partition and offset.
-func sqsAddresses(r store.SQSReceived) string {
+func sqsAddresses(r sqs.ReceiveResult) string {
 	lists := make([][]string, len(r.Messages))
 	for i, messages := range r.Messages {
 		for _, m := range messages {
@@ -73,11 +74,11 @@ func TestSQSReceivesInOneClaimShareASegmentButNotAGroup(t *testing.T) {
 	t.Parallel()
 	for fifo, want := range map[bool]string{false: "[[a0 a1] [a2 b0] [b1]]", true: "[[a0 a1] [b0 b1] []]"} {
 		b := setup(t)
-		q := b.sqsQueue("q", fifo, store.SQSRules{})
+		q := b.sqsQueue("q", fifo, sqs.Rules{})
 		b.queued(fresh("q", "a", 3))
 		b.queued(fresh("q", "b", 1))
 		b.queued(fresh("q", "b", 1))
-		two := store.SQSRequest{Count: 2, Seconds: 600}
+		two := sqs.Claim{Count: 2, Seconds: 600}
 		require.Equal(t, want, sqsAddresses(b.receiveSQS(q, two, two, two)))
 	}
 }
@@ -85,7 +86,7 @@ func TestSQSReceivesInOneClaimShareASegmentButNotAGroup(t *testing.T) {
 func TestSQSPushBehindADeletedMessageWaitsForAnEarlierOne(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	q, ten := b.sqsQueue("q", true, store.SQSRules{}), store.SQSRequest{Count: 10, Seconds: 600}
+	q, ten := b.sqsQueue("q", true, sqs.Rules{}), sqs.Claim{Count: 10, Seconds: 600}
 	b.queued(fresh("q", "a", 2))
 	held := sqsHandles(b.receiveSQS(q, ten).Messages[0]...)
 	require.NoError(t, failure(b.store.SQSDelete(t.Context(), q, held[1:])))
@@ -103,15 +104,15 @@ func TestSQSPushBehindADeletedMessageWaitsForAnEarlierOne(t *testing.T) {
 func TestSQSMoveThatWasInterruptedHappensOnce(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	dead := b.sqsQueue("dead", false, store.SQSRules{})
-	q, one := b.sqsQueue("q", false, store.SQSRules{DeadLetterQueue: "dead", MaxReceives: 1}), store.SQSRequest{Count: 1}
+	dead := b.sqsQueue("dead", false, sqs.Rules{})
+	q, one := b.sqsQueue("q", false, sqs.Rules{DeadLetterQueue: "dead", MaxReceives: 1}), sqs.Claim{Count: 1}
 	b.queued(fresh("q", "a", 1))
 	require.Len(t, b.receiveSQS(q, one).Messages[0], 1)
 	slow := b.receiveSQS(q, one).ToMove
 	b.exec(`UPDATE queen.sqs_messages SET visible_at = now()`)
 	next := b.receiveSQS(q, one).ToMove
 
-	for i, hidden := range [][]store.SQSMessage{next, slow} {
+	for i, hidden := range [][]sqs.ClaimedMessage{next, slow} {
 		changed, err := b.store.SQSMove(t.Context(), q, dead, sqsHandles(hidden...), sqsSegments(1, "a"), nil)
 		require.NoError(t, err)
 		require.Equal(t, i == 0, changed == nil, i)
@@ -123,10 +124,10 @@ func TestSQSMoveThatWasInterruptedHappensOnce(t *testing.T) {
 func TestSQSDeduplicationLastsFiveMinutes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	q, key := b.sqsQueue("q", true, store.SQSRules{}), uuid.New()
+	q, key := b.sqsQueue("q", true, sqs.Rules{}), uuid.New()
 	storesAfter := func(age string) bool {
 		b.exec(`UPDATE queen.sqs_dedup SET sent_at = now() - $1::INTERVAL`, age)
-		_, stored, err := b.store.SQSSend(t.Context(), q, store.SQSSend{SQSSegments: sqsSegments(1, "a"), Keys: []uuid.UUID{key}, IDs: []uuid.UUID{uuid.New()}})
+		_, stored, err := b.store.SQSSend(t.Context(), q, sqs.SendCall{Segments: sqsSegments(1, "a"), Keys: []uuid.UUID{key}, IDs: []uuid.UUID{uuid.New()}})
 		require.NoError(t, err)
 		return stored
 	}
@@ -142,7 +143,7 @@ func TestSQSDeduplicationLastsFiveMinutes(t *testing.T) {
 func TestSQSTimeoutsStartAgainAfterTheClockWasSetBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	q, one := b.sqsQueue("q", false, store.SQSRules{}), store.SQSRequest{Count: 1, Seconds: 600}
+	q, one := b.sqsQueue("q", false, sqs.Rules{}), sqs.Claim{Count: 1, Seconds: 600}
 	b.queued(fresh("q", "a", 2))
 	b.receiveSQS(q, one)
 	b.dateAhead("1 day", "sqs_messages", "stored_at", "changed_at", "visible_at", "received_at")
@@ -172,8 +173,8 @@ func TestSQSPlansReadFewRowsOfALargeQueue(t *testing.T) {
 	large := regexp.MustCompile(`(?:actual rows=|loops=|Rows Removed by [A-Za-z ]+: )\d{3,}`)
 	for _, analyze := range []string{"never", "before", "after"} {
 		b := setup(t)
-		b.sqsQueue("standard", false, store.SQSRules{})
-		b.sqsQueue("fifo", true, store.SQSRules{})
+		b.sqsQueue("standard", false, sqs.Rules{})
+		b.sqsQueue("fifo", true, sqs.Rules{})
 		run := func(ctx context.Context, conn *pgx.Conn) error { return failure(conn.Exec(ctx, cycle)) }
 		if b.exec(cycle); analyze == "before" {
 			b.exec(`ANALYZE`)
@@ -197,7 +198,7 @@ func TestSQSPlansReadFewRowsOfALargeQueue(t *testing.T) {
 func TestSQSClockRepairReadsHiddenMessagesOnce(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.sqsQueue("q", false, store.SQSRules{})
+	b.sqsQueue("q", false, sqs.Rules{})
 	for i := range 16 {
 		b.queued(fresh("q", strconv.Itoa(i), 1))
 	}
@@ -221,10 +222,10 @@ func TestSQSClockRepairReadsHiddenMessagesOnce(t *testing.T) {
 
 func TestSQSLateDeleteOfAMessageThatIsBeingMovedTellsTheTruth(t *testing.T) {
 	t.Parallel()
-	for fifo, want := range map[bool]store.SQSApplied{false: {Results: []string{""}, Deleted: 1}, true: {Results: []string{"expired"}}} {
+	for fifo, want := range map[bool]sqs.Applied{false: {Results: []string{""}, Deleted: 1}, true: {Results: []string{"expired"}}} {
 		b := setup(t)
-		dead := b.sqsQueue("dead", fifo, store.SQSRules{})
-		q, one := b.sqsQueue("q", fifo, store.SQSRules{DeadLetterQueue: "dead", MaxReceives: 1}), store.SQSRequest{Count: 1}
+		dead := b.sqsQueue("dead", fifo, sqs.Rules{})
+		q, one := b.sqsQueue("q", fifo, sqs.Rules{DeadLetterQueue: "dead", MaxReceives: 1}), sqs.Claim{Count: 1}
 		b.queued(fresh("q", "a", 1))
 		received, hidden := b.receiveSQS(q, one).Messages[0], b.receiveSQS(q, one).ToMove
 

@@ -6,6 +6,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/reports"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -35,7 +36,7 @@ func TestReadersShowRefreshedStatistics(t *testing.T) {
 		require.NoError(t, err)
 		return object(t, doc)
 	}
-	list := func(f store.StatusFilter) (names []string, first map[string]any) {
+	list := func(f reports.StatusFilter) (names []string, first map[string]any) {
 		t.Helper()
 		f.Scope = sqlcall.WholeTenant(store.DefaultTenant())
 		out := read(b.store.StatusQueues(t.Context(), f))
@@ -54,15 +55,15 @@ func TestReadersShowRefreshedStatistics(t *testing.T) {
 	b.shared().InsertStatsFixture("n.t")
 	b.configure("m", `{"namespace": "n", "task": "u"}`, false)
 	zero := map[string]any{"total": 0.0, "pending": 0.0, "processing": 0.0, "completed": 0.0, "deadLetter": 0.0}
-	_, first := list(store.StatusFilter{})
+	_, first := list(reports.StatusFilter{})
 	require.Equal(t, zero, first["messages"], "zeros before the first refresh")
 	b.refresh()
 	b.exec(`UPDATE queen.stats SET retained_bytes = 77 WHERE stat_type = 'queue' AND task = 't'`)
 
-	names, first := list(store.StatusFilter{})
+	names, first := list(reports.StatusFilter{})
 	require.Equal(t, []string{"m", "n.t"}, names)
 	require.Equal(t, zero, first["messages"])
-	for name, f := range map[string]store.StatusFilter{
+	for name, f := range map[string]reports.StatusFilter{
 		"by name": {Queue: "n.t"}, "by task": {Namespace: "n", Task: "t"}, "by page": {Limit: 1, Offset: 1},
 	} {
 		names, first = list(f)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/reports"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -12,7 +13,7 @@ import (
 // deadLetterSummary returns the deadLetterQueue member of the status.
 func (b *bench) deadLetterSummary() document {
 	b.t.Helper()
-	return read[document](b.t)(b.store.Status(b.t.Context(), store.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant())}))["deadLetterQueue"].(document)
+	return read[document](b.t)(b.store.Status(b.t.Context(), reports.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant())}))["deadLetterQueue"].(document)
 }
 
 func errorCount(text string, n float64) any { return document{"error": text, "count": n} }

@@ -11,13 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/broker/internal/features/streams"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
 
-func streamQuery(name, hash string) store.StreamQuery {
-	return store.StreamQuery{Name: name, SourceQueue: "q", ConfigHash: hash, Reset: true}
+func streamQuery(name, hash string) streams.StoredQuery {
+	return streams.StoredQuery{Name: name, SourceQueue: "q", ConfigHash: hash, Reset: true}
 }
 
 // streams registers, resets and deletes queries, and commits cycles whose sinks are other cycles' sources.
@@ -97,7 +98,7 @@ func TestConcurrentStreamRegistrationsKeepTheCapAndCreateOnce(t *testing.T) {
 	t.Parallel()
 	b, tenant := setup(t), uuid.New()
 	b.exec(`INSERT INTO queen_streams.quota (tenant_id, max_queries) VALUES ($1, 2)`, tenant)
-	results := make([]store.StreamRegistered, 12)
+	results := make([]streams.Registered, 12)
 	var all errgroup.Group
 	for i := range results {
 		all.Go(func() (err error) {

@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/tenants"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -22,7 +23,7 @@ func (b *bench) addKeys(tenant uuid.UUID, n int) {
 }
 
 // listTenants follows the pages to the end.
-func (b *bench) listTenants(f store.TenantFilter) (ids []string, pages int) {
+func (b *bench) listTenants(f tenants.TenantFilter) (ids []string, pages int) {
 	for {
 		doc, err := b.store.TenantPage(b.t.Context(), f)
 		require.NoError(b.t, err)
@@ -52,7 +53,7 @@ func TestATenantWithOneRowOfAnyKindIsListed(t *testing.T) {
 	slices.Sort(want)
 	for _, state := range []string{"", "active"} {
 		for limit, wantPages := range map[int]int{1: len(want), len(want) - 1: 2, len(want): 1} {
-			ids, pages := b.listTenants(store.TenantFilter{Limit: limit, State: state})
+			ids, pages := b.listTenants(tenants.TenantFilter{Limit: limit, State: state})
 			require.Equal(t, want, ids)
 			require.Equal(t, wantPages, pages)
 		}
@@ -65,7 +66,7 @@ func TestAPageOfActiveTenantsEndsAmongManySuspendedOnes(t *testing.T) {
 	b.addKeys(uuid.Max, 1)
 	for i, more := range []int{9990, 10} {
 		b.exec(`INSERT INTO queen.suspended_tenants (tenant_id) SELECT gen_random_uuid() FROM generate_series(1, $1::INT)`, more)
-		ids, pages := b.listTenants(store.TenantFilter{Limit: 100, State: "active"})
+		ids, pages := b.listTenants(tenants.TenantFilter{Limit: 100, State: "active"})
 		require.Equal(t, []string{store.DefaultTenant().String(), uuid.Max.String()}, ids)
 		require.Equal(t, i+1, pages)
 	}

@@ -7,7 +7,6 @@ import (
 	"go/token"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,16 +14,22 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
+	"github.com/queenmq/queen/services/broker/internal/features/browse"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
-// tenantParameters returns the names of the functions in the package that have a parameter "tenant".
+// tenantParameters returns the names of the functions in the files of database calls that have a parameter "tenant".
 func tenantParameters(t *testing.T) (names []string) {
 	t.Helper()
-	files, err := filepath.Glob("*.go")
-	require.NoError(t, err)
+	var files []string
+	for _, pattern := range []string{"../../../internal/store/*.go", "../*/store*.go", "../features/*/store*.go"} {
+		found, err := filepath.Glob(pattern)
+		require.NoError(t, err)
+		files = append(files, found...)
+	}
 	for _, name := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
 		require.NoError(t, err)
@@ -59,9 +64,8 @@ func addRows(v reflect.Value) (hasTenant bool) {
 // The store has no pool, so a method that goes on without its tenant panics.
 func TestTheStoreRejectsEveryCallWithoutATenant(t *testing.T) {
 	t.Parallel()
-	sweepers := regexp.MustCompile(`^(Staged|Timers(Fire|Fail|DeadLetter))`)
 	named, checked := tenantParameters(t), 0
-	for method, call := range reflect.ValueOf(store.New(new(pgdb.DB))).Methods() {
+	for method, call := range reflect.ValueOf(calls.New(new(pgdb.DB))).Methods() {
 		hasTenant := slices.Contains(named, method.Name)
 		args := []reflect.Value{reflect.ValueOf(t.Context())}
 		for i := 1; i < call.Type().NumIn(); i++ {
@@ -71,8 +75,7 @@ func TestTheStoreRejectsEveryCallWithoutATenant(t *testing.T) {
 			}
 			hasTenant = addRows(args[i]) || hasTenant
 		}
-		// The sweeper gets its tenants from stored rows, and one with the nil UUID must not hold up the others.
-		if !hasTenant || sweepers.MatchString(method.Name) {
+		if !hasTenant {
 			continue
 		}
 		checked++
@@ -129,7 +132,7 @@ func TestDefaultTenantUnderTenancy(t *testing.T) {
 	b := setup(t)
 	const on, off = true, false
 	observe := func(tenancy bool) (queues, tracedMissing any) {
-		trace := store.Trace{Tenant: store.DefaultTenant(), Tenancy: tenancy, PartitionID: uuid.NewString(), TransactionID: "t", Data: json.RawMessage(`1`)}
+		trace := browse.TraceRecord{Tenant: store.DefaultTenant(), Tenancy: tenancy, PartitionID: uuid.NewString(), TransactionID: "t", Data: json.RawMessage(`1`)}
 		return read[document](t)(b.store.Overview(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), tenancy))["queues"], read[document](t)(b.store.RecordTrace(t.Context(), trace))["success"]
 	}
 	expect := func(tenancy bool, queues float64, tracedMissing bool) {

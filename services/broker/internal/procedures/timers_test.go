@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/timers"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -82,7 +83,7 @@ func TestTimerOperationsAreValidated(t *testing.T) {
 			require.NoError(t, err, c.name)
 			continue
 		}
-		var rejected *store.TimersRequestError
+		var rejected *timers.RequestError
 		require.ErrorAs(t, err, &rejected, c.name)
 		require.Contains(t, rejected.Text, c.text, c.name)
 		require.Equal(t, "22023", sqlState(t, err), c.name)
@@ -101,7 +102,7 @@ func TestTimerOperationsAreValidated(t *testing.T) {
 		`[`: "cannot be read as JSON",
 	} {
 		_, err := b.store.TimersApply(t.Context(), store.DefaultTenant(), "", []byte(ops))
-		var rejected *store.TimersRequestError
+		var rejected *timers.RequestError
 		require.ErrorAs(t, err, &rejected, ops)
 		require.Contains(t, rejected.Text, text)
 		require.Equal(t, "[]", b.timerDump(), ops)
@@ -271,7 +272,7 @@ func TestTimersListAndCount(t *testing.T) {
 		require.Equal(t, "22023", sqlState(t, b.try(call)), call)
 	}
 	_, err := b.store.TimersList(t.Context(), store.DefaultTenant(), "", "", 0)
-	require.ErrorAs(t, err, new(*store.TimersRequestError))
+	require.ErrorAs(t, err, new(*timers.RequestError))
 
 	b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
 		SELECT 'many', 'k' || g, now(), 't', gen_random_uuid(), '' FROM generate_series(1, 1001) AS g`)
@@ -348,5 +349,5 @@ func TestTimersPassServerErrorsThrough(t *testing.T) {
 	b.exec(`ALTER TABLE queen.log_timers RENAME TO timers_gone`)
 	_, err := b.store.TimersApply(t.Context(), store.DefaultTenant(), "", list([]string{schedule("a", 0)}))
 	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
-	require.NotErrorAs(t, err, new(*store.TimersRequestError))
+	require.NotErrorAs(t, err, new(*timers.RequestError))
 }

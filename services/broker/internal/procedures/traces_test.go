@@ -10,13 +10,14 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/browse"
 	"github.com/queenmq/queen/services/internal/listing"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
 // trace records one trace at the given second of a fixed minute.
-func (b *bench) trace(second int, tr store.Trace) string {
+func (b *bench) trace(second int, tr browse.TraceRecord) string {
 	b.t.Helper()
 	if tr.Tenant == uuid.Nil {
 		tr.Tenant = store.DefaultTenant()
@@ -48,14 +49,14 @@ func TestTracesOfAMessage(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
-	late := b.trace(9, store.Trace{
+	late := b.trace(9, browse.TraceRecord{
 		PartitionID: pid.String(), TransactionID: "tx", ConsumerGroup: "g", EventType: "step", Data: json.RawMessage(`[1]`),
 		WorkerID: "w", Names: []string{"b", "a", "b"},
 	})
-	early := b.trace(1, store.Trace{PartitionID: pid.String(), TransactionID: "tx", EventType: "info"})
-	b.trace(1, store.Trace{PartitionID: pid.String(), TransactionID: "other"})
+	early := b.trace(1, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "tx", EventType: "info"})
+	b.trace(1, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "other"})
 
-	doc, err := b.store.MessageTraces(t.Context(), store.DefaultTenant(), pid, "tx", store.PageArgs{Limit: 10})
+	doc, err := b.store.MessageTraces(t.Context(), store.DefaultTenant(), pid, "tx", browse.PageArgs{Limit: 10})
 	require.NoError(t, err)
 	out := object(t, doc)
 	require.Len(t, out, 1, "nothing but the traces: %s", doc)
@@ -67,11 +68,11 @@ func TestTracesOfAMessage(t *testing.T) {
 		"created_at": "2026-05-01T10:00:09.000Z", "trace_names": []any{"a", "b"},
 	}, traces[1])
 
-	doc, err = b.store.MessageTraces(t.Context(), uuid.New(), pid, "tx", store.PageArgs{Limit: 10})
+	doc, err = b.store.MessageTraces(t.Context(), uuid.New(), pid, "tx", browse.PageArgs{Limit: 10})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"traces":[]}`, string(doc), "a partition of another tenant")
 	b.exec(`DELETE FROM queen.queues`)
-	left, _ := shown(t, first(b.store.MessageTraces(t.Context(), store.DefaultTenant(), pid, "tx", store.PageArgs{Limit: 10})), nil, "traces", "id")
+	left, _ := shown(t, first(b.store.MessageTraces(t.Context(), store.DefaultTenant(), pid, "tx", browse.PageArgs{Limit: 10})), nil, "traces", "id")
 	require.Equal(t, []string{early, late}, left, "they outlive the partition")
 }
 
@@ -92,12 +93,12 @@ func TestTracesByName(t *testing.T) {
 	other := b.queued(foreign).PartitionID
 	var ids []string
 	for i := range 5 {
-		ids = append(ids, b.trace(i/2, store.Trace{PartitionID: pid.String(), TransactionID: fmt.Sprint("tx", i), Names: []string{"flow", fmt.Sprint("own", i)}}))
+		ids = append(ids, b.trace(i/2, browse.TraceRecord{PartitionID: pid.String(), TransactionID: fmt.Sprint("tx", i), Names: []string{"flow", fmt.Sprint("own", i)}}))
 	}
-	b.trace(0, store.Trace{Tenant: foreign.Tenant, PartitionID: other.String(), TransactionID: "tx", Names: []string{"flow"}})
-	b.trace(0, store.Trace{PartitionID: uuid.NewString(), TransactionID: "tx", Names: []string{"flow", "lost"}})
+	b.trace(0, browse.TraceRecord{Tenant: foreign.Tenant, PartitionID: other.String(), TransactionID: "tx", Names: []string{"flow"}})
+	b.trace(0, browse.TraceRecord{PartitionID: uuid.NewString(), TransactionID: "tx", Names: []string{"flow", "lost"}})
 
-	doc, err := b.store.TracesByName(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), "flow", store.PageArgs{Limit: 2, Offset: 1})
+	doc, err := b.store.TracesByName(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), "flow", browse.PageArgs{Limit: 2, Offset: 1})
 	require.NoError(t, err)
 	out := object(t, doc)
 	require.EqualValues(t, 5, out["total"], "all of the tenant's")
@@ -111,7 +112,7 @@ func TestTracesByName(t *testing.T) {
 	require.Contains(t, []any{"tx0", "tx1"}, row["transaction_id"])
 
 	var all []string
-	for page := (store.PageArgs{Limit: 2}); ; {
+	for page := (browse.PageArgs{Limit: 2}); ; {
 		var part []string
 		part, page.After = shown(t, first(b.store.TracesByName(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), "flow", page)), nil, "traces", "id")
 		all = append(all, part...)
@@ -122,7 +123,7 @@ func TestTracesByName(t *testing.T) {
 	require.ElementsMatch(t, ids, all, "page tokens list each trace once")
 	require.ElementsMatch(t, ids[:2], all[:2], "oldest first")
 
-	doc, err = b.store.TracesByName(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), "nothing", store.PageArgs{Limit: 2})
+	doc, err = b.store.TracesByName(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), "nothing", browse.PageArgs{Limit: 2})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"traces":[],"total":0,"pagination":{"limit":2,"offset":0}}`, string(doc))
 }
@@ -134,18 +135,18 @@ func TestTracePageEndsAtByteLimit(t *testing.T) {
 	const traces = 17
 	ids := make([]string, traces)
 	for i := range ids {
-		ids[i] = b.trace(i, store.Trace{PartitionID: pid.String(), TransactionID: "tx", Names: []string{"flow"}})
+		ids[i] = b.trace(i, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "tx", Names: []string{"flow"}})
 	}
 	b.exec(`UPDATE queen.message_traces SET data = to_jsonb(repeat('ab', 500000))`)
-	for name, read := range map[string]func(page store.PageArgs) (json.RawMessage, error){
-		"by address": func(page store.PageArgs) (json.RawMessage, error) {
+	for name, read := range map[string]func(page browse.PageArgs) (json.RawMessage, error){
+		"by address": func(page browse.PageArgs) (json.RawMessage, error) {
 			return b.store.MessageTraces(t.Context(), store.DefaultTenant(), pid, "tx", page)
 		},
-		"by name": func(page store.PageArgs) (json.RawMessage, error) {
+		"by name": func(page browse.PageArgs) (json.RawMessage, error) {
 			return b.store.TracesByName(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), "flow", page)
 		},
 	} {
-		page := store.PageArgs{Limit: 1000}
+		page := browse.PageArgs{Limit: 1000}
 		for i := range 2 {
 			doc, err := read(page)
 			part, next := shown(t, doc, err, "traces", "id")
@@ -159,12 +160,12 @@ func TestTraceNames(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
-	b.trace(1, store.Trace{PartitionID: pid.String(), TransactionID: "a", Names: []string{"old", "often"}})
-	b.trace(5, store.Trace{PartitionID: pid.String(), TransactionID: "a", Names: []string{"often"}})
-	b.trace(7, store.Trace{PartitionID: pid.String(), TransactionID: "b", Names: []string{"often", "as late", "dotted.name"}})
-	b.trace(8, store.Trace{PartitionID: uuid.NewString(), TransactionID: "b", Names: []string{"lost"}})
+	b.trace(1, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "a", Names: []string{"old", "often"}})
+	b.trace(5, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "a", Names: []string{"often"}})
+	b.trace(7, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "b", Names: []string{"often", "as late", "dotted.name"}})
+	b.trace(8, browse.TraceRecord{PartitionID: uuid.NewString(), TransactionID: "b", Names: []string{"lost"}})
 
-	doc, err := b.store.TraceNames(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), store.PageArgs{Limit: 50})
+	doc, err := b.store.TraceNames(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), browse.PageArgs{Limit: 50})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"trace_names":[
 		{"trace_name":"as late","trace_count":1,"message_count":1,"last_seen":"2026-05-01T10:00:07.000Z"},
@@ -174,7 +175,7 @@ func TestTraceNames(t *testing.T) {
 	],"total":4,"pagination":{"limit":50,"offset":0}}`, string(doc))
 
 	var all []string
-	for page := (store.PageArgs{Limit: 1}); ; {
+	for page := (browse.PageArgs{Limit: 1}); ; {
 		var part []string
 		part, page.After = shown(t, first(b.store.TraceNames(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), page)), nil, "trace_names", "trace_name")
 		all = append(all, part...)
@@ -183,7 +184,7 @@ func TestTraceNames(t *testing.T) {
 		}
 	}
 	require.Equal(t, []string{"as late", "dotted.name", "often", "old"}, all)
-	some, _ := shown(t, first(b.store.TraceNames(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), store.PageArgs{Limit: 2, Offset: 1})), nil, "trace_names", "trace_name")
+	some, _ := shown(t, first(b.store.TraceNames(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), browse.PageArgs{Limit: 2, Offset: 1})), nil, "trace_names", "trace_name")
 	require.Equal(t, []string{"dotted.name", "often"}, some)
 }
 
@@ -191,11 +192,11 @@ func TestTracesOfForeignPartitionsAreRejected(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
-	doc, err := b.store.RecordTrace(t.Context(), store.Trace{Tenant: uuid.New(), PartitionID: pid.String(), TransactionID: "t", Data: json.RawMessage(`1`)})
+	doc, err := b.store.RecordTrace(t.Context(), browse.TraceRecord{Tenant: uuid.New(), PartitionID: pid.String(), TransactionID: "t", Data: json.RawMessage(`1`)})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"success":false,"error":"Message not found"}`, string(doc))
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.message_traces`))
-	_, err = b.store.RecordTrace(t.Context(), store.Trace{Tenant: store.DefaultTenant(), PartitionID: "nope", TransactionID: "t", Data: json.RawMessage(`1`)})
+	_, err = b.store.RecordTrace(t.Context(), browse.TraceRecord{Tenant: store.DefaultTenant(), PartitionID: "nope", TransactionID: "t", Data: json.RawMessage(`1`)})
 	require.ErrorContains(t, err, `invalid input syntax for type uuid: "nope"`)
 }
 
@@ -207,7 +208,7 @@ func TestTracesTakeAnyData(t *testing.T) {
 	for data, want := range map[string]string{
 		`null`: `null`, `"x"`: `"x"`, `{"a":[1]}`: `{"a":[1]}`, `"\u0000"`: raw(`"\u0000"`), `"\ud800"`: raw(`"\ud800"`), `1e999999`: raw(`1e999999`),
 	} {
-		id := b.trace(1, store.Trace{PartitionID: pid.String(), TransactionID: "t", Data: json.RawMessage(data)})
+		id := b.trace(1, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "t", Data: json.RawMessage(data)})
 		var got string
 		b.one([]any{&got}, `SELECT data::text FROM queen.message_traces WHERE id = $1`, id)
 		require.JSONEq(t, want, got, data)
@@ -220,19 +221,19 @@ func TestInvalidPageTokensAreRejected(t *testing.T) {
 	pid := b.queued(segment("q", "p", 1)).PartitionID
 	micros := fmt.Sprint(time.Now().UnixMicro())
 	for _, mark := range []string{"x", "1", "-1." + pid.String(), micros + ".", micros + ".x", "12345678901234567." + pid.String(), micros + "." + pid.String() + "0"} {
-		page := store.PageArgs{Limit: 1, After: mark}
+		page := browse.PageArgs{Limit: 1, After: mark}
 		for name, err := range map[string]error{
 			"traces":   second(b.store.MessageTraces(t.Context(), store.DefaultTenant(), pid, "t", page)),
 			"by name":  second(b.store.TracesByName(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), "t", page)),
 			"letters":  second(b.store.DLQMessages(t.Context(), store.DLQFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), After: mark})),
-			"messages": second(b.store.ListMessages(t.Context(), store.MessageFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), After: mark})),
+			"messages": second(b.store.ListMessages(t.Context(), browse.MessageFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), After: mark})),
 		} {
 			var rejected *listing.FilterError
 			require.ErrorAs(t, err, &rejected, "%s: %s", name, mark)
 			require.Equal(t, `after must be the "next" of an earlier page`, rejected.Text)
 		}
 	}
-	require.Error(t, second(b.store.TraceNames(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), store.PageArgs{Limit: 1, After: "nodot"})))
+	require.Error(t, second(b.store.TraceNames(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), browse.PageArgs{Limit: 1, After: "nodot"})))
 }
 
 func second(_ json.RawMessage, err error) error { return err }

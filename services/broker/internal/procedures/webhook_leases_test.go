@@ -9,14 +9,15 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
-func webhookBroker() *store.WebhookSync {
-	return &store.WebhookSync{Lease: uuid.New(), Broker: "broker", NewLease: true, Takes: true}
+func webhookBroker() *webhooks.SyncCall {
+	return &webhooks.SyncCall{Lease: uuid.New(), Broker: "broker", NewLease: true, Takes: true}
 }
 
-func (b *bench) syncWebhooks(broker *store.WebhookSync, reports ...store.WebhookReport) store.WebhookAssignment {
+func (b *bench) syncWebhooks(broker *webhooks.SyncCall, reports ...webhooks.Report) webhooks.Assignment {
 	b.t.Helper()
 	broker.Reports = reports
 	out, err := b.store.SyncWebhooks(b.t.Context(), broker)
@@ -39,8 +40,8 @@ func TestSyncWithoutWebhooksWritesNothing(t *testing.T) {
 func TestWebhookMovesWithItsReportOnceItHasStopped(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.writeWebhook(webhookWrite("q", "a"), store.WebhookCreated)
-	b.writeWebhook(webhookWrite("q", "b"), store.WebhookCreated)
+	b.writeWebhook(webhookWrite("q", "a"), webhooks.WebhookCreated)
+	b.writeWebhook(webhookWrite("q", "b"), webhooks.WebhookCreated)
 	first, second := webhookBroker(), webhookBroker()
 	require.Len(t, b.syncWebhooks(first).Changed, 2)
 	require.Empty(t, b.syncWebhooks(second).Held)
@@ -49,7 +50,7 @@ func TestWebhookMovesWithItsReportOnceItHasStopped(t *testing.T) {
 	require.Equal(t, 1, again.Share)
 	require.Empty(t, again.Changed)
 	require.Empty(t, again.All)
-	stopped := store.WebhookReport{ID: again.Held[0], Status: json.RawMessage(`{"failing":true,"inFlight":1}`), WaitMs: 3_600_000, Stopped: true}
+	stopped := webhooks.Report{ID: again.Held[0], Status: json.RawMessage(`{"failing":true,"inFlight":1}`), WaitMs: 3_600_000, Stopped: true}
 	require.Empty(t, b.syncWebhooks(second, stopped).Reported, "it is another broker's")
 	require.EqualValues(t, 1, b.syncWebhooks(first, stopped).Unassigned)
 
@@ -63,13 +64,13 @@ func TestEachWebhookOfAnExpiredLeaseGoesToOneBroker(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for i := range 24 {
-		b.writeWebhook(webhookWrite("q", strconv.Itoa(i)), store.WebhookCreated)
+		b.writeWebhook(webhookWrite("q", strconv.Itoa(i)), webhooks.WebhookCreated)
 	}
 	dead := webhookBroker()
 	all := b.syncWebhooks(dead).Held
 	b.exec(`UPDATE queen.webhook_leases SET renewed_at = now() - INTERVAL '16 seconds'`)
 
-	brokers := []*store.WebhookSync{webhookBroker(), webhookBroker(), webhookBroker(), webhookBroker()}
+	brokers := []*webhooks.SyncCall{webhookBroker(), webhookBroker(), webhookBroker(), webhookBroker()}
 	var calls sync.WaitGroup
 	for _, broker := range brokers {
 		calls.Go(func() { b.syncWebhooks(broker) })
@@ -88,7 +89,7 @@ func TestEachWebhookOfAnExpiredLeaseGoesToOneBroker(t *testing.T) {
 func TestWebhookLeaseExpiresAfterTheClockWasSetBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.writeWebhook(webhookWrite("q", "g"), store.WebhookCreated)
+	b.writeWebhook(webhookWrite("q", "g"), webhooks.WebhookCreated)
 	b.syncWebhooks(webhookBroker())
 	b.exec(`UPDATE queen.webhook_leases SET renewed_at = now() + INTERVAL '1 day'`)
 	other := webhookBroker()

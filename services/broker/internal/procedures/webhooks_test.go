@@ -13,6 +13,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
@@ -20,20 +22,20 @@ import (
 
 const manyWebhooks = 1000
 
-func webhookWrite(queue, group string) store.WebhookWrite {
-	return store.WebhookWrite{
-		WebhookKey: store.WebhookKey{Tenant: store.DefaultTenant(), Queue: queue, Group: group}, Secrets: []byte(`{}`),
+func webhookWrite(queue, group string) webhooks.Write {
+	return webhooks.Write{
+		Key: webhooks.Key{Tenant: store.DefaultTenant(), Queue: queue, Group: group}, Secrets: []byte(`{}`),
 		Settings: json.RawMessage(`{"url":"http://localhost/in?token=1","subscriptionMode":"new","retryLimit":30}`),
 	}
 }
 
 // writeWebhook requires a status, and returns the write that would replace the webhook.
-func (b *bench) writeWebhook(in store.WebhookWrite, want store.WebhookPutStatus) store.WebhookWrite {
+func (b *bench) writeWebhook(in webhooks.Write, want webhooks.PutStatus) webhooks.Write {
 	b.t.Helper()
 	status, _, err := b.store.PutWebhook(b.t.Context(), in, manyWebhooks)
 	require.NoError(b.t, err)
 	require.Equal(b.t, want, status)
-	stored, err := b.store.WebhookDefinition(b.t.Context(), in.WebhookKey)
+	stored, err := b.store.WebhookDefinition(b.t.Context(), in.Key)
 	require.NoError(b.t, err)
 	if in.Replaces = nil; stored != nil {
 		in.Replaces = &stored.Revision
@@ -41,7 +43,7 @@ func (b *bench) writeWebhook(in store.WebhookWrite, want store.WebhookPutStatus)
 	return in
 }
 
-func (b *bench) webhookView(key store.WebhookKey) (view map[string]any) {
+func (b *bench) webhookView(key webhooks.Key) (view map[string]any) {
 	b.t.Helper()
 	doc, err := b.store.GetWebhook(b.t.Context(), key, false)
 	require.NoError(b.t, err)
@@ -52,19 +54,19 @@ func (b *bench) webhookView(key store.WebhookKey) (view map[string]any) {
 func TestPutWebhookWritesOnlyOverTheRevisionThatWasRead(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	first := b.writeWebhook(webhookWrite("q", "g"), store.WebhookCreated)
-	b.writeWebhook(webhookWrite("q", "g"), store.WebhookStale)
+	first := b.writeWebhook(webhookWrite("q", "g"), webhooks.WebhookCreated)
+	b.writeWebhook(webhookWrite("q", "g"), webhooks.WebhookStale)
 	b.exec(`UPDATE queen.webhooks SET status = '{"failing":true,"throttled":true,"inFlight":2}'`)
-	require.Equal(t, first, b.writeWebhook(first, store.WebhookUnchanged))
-	require.Equal(t, true, b.webhookView(first.WebhookKey)["throttled"])
+	require.Equal(t, first, b.writeWebhook(first, webhooks.WebhookUnchanged))
+	require.Equal(t, true, b.webhookView(first.Key)["throttled"])
 
 	first.Secrets = []byte(`{"secret":"another"}`)
-	second := b.writeWebhook(first, store.WebhookReplaced)
+	second := b.writeWebhook(first, webhooks.WebhookReplaced)
 	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.webhooks WHERE status = '{"failing":true,"inFlight":2}'`))
-	b.writeWebhook(first, store.WebhookStale)
+	b.writeWebhook(first, webhooks.WebhookStale)
 
 	b.exec(`SELECT queen.delete_queue_v1('q')`)
-	require.Nil(t, b.writeWebhook(second, store.WebhookStale).Replaces)
+	require.Nil(t, b.writeWebhook(second, webhooks.WebhookStale).Replaces)
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.queues`))
 }
 
@@ -75,8 +77,8 @@ func TestPutWebhookPositionsOnlyANewGroup(t *testing.T) {
 	b.exec(`SELECT queen.log_subscribe_v1(tenant_id, id, 'existing', 'all', NULL, FALSE) FROM queen.queues`)
 	all := webhookWrite("q", "all")
 	all.Settings = json.RawMessage(`{"subscriptionMode":"all"}`)
-	for _, in := range []store.WebhookWrite{all, webhookWrite("q", "new"), webhookWrite("q", "existing")} {
-		b.writeWebhook(in, store.WebhookCreated)
+	for _, in := range []webhooks.Write{all, webhookWrite("q", "new"), webhookWrite("q", "existing")} {
+		b.writeWebhook(in, webhooks.WebhookCreated)
 	}
 	var committed map[string]int64
 	b.one([]any{&committed}, `SELECT jsonb_object_agg(consumer_group, committed) FROM queen.log_consumers`)
@@ -105,7 +107,7 @@ func TestPutWebhookRunsBesideDeletionsAndPauses(t *testing.T) {
 	b, ctx, in := setup(t), t.Context(), webhookWrite("q", "g")
 	put := func() (any, error) {
 		next := in
-		stored, err := b.store.WebhookDefinition(ctx, in.WebhookKey)
+		stored, err := b.store.WebhookDefinition(ctx, in.Key)
 		if err != nil {
 			return nil, err
 		}
@@ -119,12 +121,12 @@ func TestPutWebhookRunsBesideDeletionsAndPauses(t *testing.T) {
 	for _, call := range []func() (any, error){
 		put, put,
 		func() (any, error) { return b.store.DeleteQueue(ctx, in.Tenant, "q") },
-		func() (any, error) { return b.store.DeleteGroupStep(ctx, in.Tenant, "q", "g", true, store.GroupStep{}) },
+		func() (any, error) { return b.store.DeleteGroupStep(ctx, in.Tenant, "q", "g", true, admin.GroupStep{}) },
 		func() (any, error) {
-			return b.store.DeleteGroupStep(ctx, in.Tenant, "q", "g", false, store.GroupStep{})
+			return b.store.DeleteGroupStep(ctx, in.Tenant, "q", "g", false, admin.GroupStep{})
 		},
 		func() (any, error) {
-			return b.store.Pause(ctx, store.Scope{Tenant: in.Tenant, Queue: "q", Group: "g"}, time.Time{})
+			return b.store.Pause(ctx, admin.TenantScope{Tenant: in.Tenant, Queue: "q", Group: "g"}, time.Time{})
 		},
 	} {
 		callers.Go(func() {
@@ -148,7 +150,7 @@ func TestPutWebhookRejectsASuspendedTenant(t *testing.T) {
 func TestWebhookViewShowsTheFirstStateThatHolds(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	key := b.writeWebhook(webhookWrite("q", "g"), store.WebhookCreated).WebhookKey
+	key := b.writeWebhook(webhookWrite("q", "g"), webhooks.WebhookCreated).Key
 	for _, step := range []struct{ change, want string }{
 		{`INSERT INTO queen.webhook_leases (broker) VALUES ('b')`, "unassigned <nil> 0 <nil>"},
 		{`UPDATE queen.webhooks SET lease_id = (SELECT id FROM queen.webhook_leases)`, "active b 0 <nil>"},
@@ -169,14 +171,14 @@ func TestListWebhooksPagesByQueueAndGroup(t *testing.T) {
 	all := []string{"B/g", "a/b.c", "a/g", "ab/.c", "é/g", "é/é"}
 	for _, name := range all {
 		queue, group, _ := strings.Cut(name, "/")
-		b.writeWebhook(webhookWrite(queue, group), store.WebhookCreated)
+		b.writeWebhook(webhookWrite(queue, group), webhooks.WebhookCreated)
 	}
 	list := func(tenant uuid.UUID, queue string, limit int) (names []string) {
 		for at := (store.SortedPage{Limit: limit}); ; {
 			doc, err := b.store.ListWebhooks(t.Context(), sqlcall.WholeTenant(tenant), queue, at, false)
 			require.NoError(t, err)
 			var page struct {
-				Webhooks []store.WebhookKey
+				Webhooks []webhooks.Key
 				Next     string
 			}
 			require.NoError(t, json.Unmarshal(doc, &page))
@@ -201,12 +203,12 @@ func TestListWebhooksPagesByQueueAndGroup(t *testing.T) {
 
 func TestListWebhooksReadsOnlyHaltedPartitions(t *testing.T) {
 	b := setup(t)
-	large, other := b.writeWebhook(webhookWrite("large", "g"), store.WebhookCreated), b.writeWebhook(webhookWrite("other", "g"), store.WebhookCreated)
+	large, other := b.writeWebhook(webhookWrite("large", "g"), webhooks.WebhookCreated), b.writeWebhook(webhookWrite("other", "g"), webhooks.WebhookCreated)
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, generate_series(1, $1) FROM queen.queues WHERE name = 'large'`, longtest.Pick(10_000, 100_000))
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, halted_offset)
 		SELECT id, 'g', CASE WHEN name IN ('1', '2', '3') THEN 0 END FROM queen.log_partitions`)
-	require.EqualValues(t, 3, b.webhookView(large.WebhookKey)["haltedPartitions"])
-	require.EqualValues(t, 0, b.webhookView(other.WebhookKey)["haltedPartitions"])
+	require.EqualValues(t, 3, b.webhookView(large.Key)["haltedPartitions"])
+	require.EqualValues(t, 0, b.webhookView(other.Key)["haltedPartitions"])
 	const rowsRead = `(SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_xact_user_tables WHERE relname IN ('log_partitions', 'log_consumers'))`
 	for range 2 {
 		b.exec(`DO $$ DECLARE n BIGINT := ` + rowsRead + `; BEGIN

@@ -126,7 +126,7 @@ func (f *fakeStore) QueueSettings(_ context.Context, _ uuid.UUID, queue string) 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	window, set := f.windows[queue]
-	return queues.Stored{QueueSettings: store.QueueSettings{DedupWindow: window}}, set, nil
+	return queues.Stored{QueueSettings: queues.QueueSettings{DedupWindow: window}}, set, nil
 }
 
 func (f *fakeStore) Revoke(_ context.Context, fence int64) error {

@@ -131,7 +131,7 @@ func (d *database) Find(context.Context, produce.Key, time.Time, []*segment.Fram
 }
 
 func (d *database) QueueSettings(context.Context, uuid.UUID, string) (queues.Stored, bool, error) {
-	return queues.Stored{QueueSettings: store.QueueSettings{DedupWindow: d.window}}, true, nil
+	return queues.Stored{QueueSettings: queues.QueueSettings{DedupWindow: d.window}}, true, nil
 }
 
 type rig struct {

@@ -15,7 +15,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/meters"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/telemetry"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -37,7 +36,7 @@ const (
 
 // BacklogStore is the part of the store that a Backlog needs.
 type BacklogStore interface {
-	BoundedQueues(ctx context.Context) ([]store.BoundedQueue, error)
+	BoundedQueues(ctx context.Context) ([]BoundedQueue, error)
 	QueuesPending(ctx context.Context, queues []uuid.UUID) ([]int64, error)
 	QueueHasPartition(ctx context.Context, queue uuid.UUID, partitions []uuid.UUID) (bool, error)
 }
@@ -70,7 +69,7 @@ type list struct {
 }
 
 type bounded struct {
-	store.BoundedQueue
+	BoundedQueue
 	*count
 }
 

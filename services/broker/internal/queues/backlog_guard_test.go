@@ -39,9 +39,9 @@ func (b *bench) call(ctx context.Context) error {
 	return nil
 }
 
-func (b *bench) BoundedQueues(ctx context.Context) ([]store.BoundedQueue, error) {
+func (b *bench) BoundedQueues(ctx context.Context) ([]queues.BoundedQueue, error) {
 	b.lists.Add(1)
-	return []store.BoundedQueue{{ID: b.id, Tenant: store.DefaultTenant(), Name: "q", MaxSize: 100}}, b.call(ctx)
+	return []queues.BoundedQueue{{ID: b.id, Tenant: store.DefaultTenant(), Name: "q", MaxSize: 100}}, b.call(ctx)
 }
 
 func (b *bench) QueuesPending(ctx context.Context, _ []uuid.UUID) ([]int64, error) {

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/broker/internal/queues"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // database numbers its reads in LeaseTime, so that a result shows which read it came from.
@@ -25,7 +24,7 @@ func (d *database) QueueSettings(context.Context, uuid.UUID, string) (queues.Sto
 	if d.during != nil {
 		d.during()
 	}
-	return queues.Stored{QueueSettings: store.QueueSettings{LeaseTime: d.reads}}, true, nil
+	return queues.Stored{QueueSettings: queues.QueueSettings{LeaseTime: d.reads}}, true, nil
 }
 
 func setup(t *testing.T) (*queues.Settings, *database, func(queue string) int) {

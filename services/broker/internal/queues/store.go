@@ -12,12 +12,11 @@ import (
 
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // Stored holds the options that the broker acts on. A field is filled from the option that its JSON tag names.
 type Stored struct {
-	store.QueueSettings
+	QueueSettings
 	Fairness
 }
 
@@ -32,17 +31,17 @@ func (f Fairness) Equal(other Fairness) bool {
 	return f.Separator == other.Separator && (f.Separator == "" || maps.Equal(f.Weights, other.Weights))
 }
 
-// DB is the SettingsStore of a broker.
-type DB struct{ Pool *pgdb.DB }
+// Database reads the options and the backlog of queues.
+type Database struct{ DB *pgdb.DB }
 
 // defaultLeaseTime is that of a queue whose column is NULL.
 const defaultLeaseTime = 60
 
 // QueueSettings implements SettingsStore.
-func (db DB) QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (Stored, bool, error) {
+func (d Database) QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (Stored, bool, error) {
 	var options []byte
-	s := Stored{QueueSettings: store.QueueSettings{LeaseTime: defaultLeaseTime}}
-	err := sqlcall.For(db.Pool, tenant).Row(ctx, "read queue settings", `SELECT r_id, r_options FROM queen.queue_settings_v2($1, $2)`,
+	s := Stored{QueueSettings: QueueSettings{LeaseTime: defaultLeaseTime}}
+	err := sqlcall.For(d.DB, tenant).Row(ctx, "read queue settings", `SELECT r_id, r_options FROM queen.queue_settings_v2($1, $2)`,
 		[]any{queue, tenant}, &s.ID, &options)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return Stored{}, false, nil

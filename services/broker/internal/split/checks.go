@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // checkServers requires that the two URLs name the same database on two servers of one origin.
@@ -129,14 +127,14 @@ func (r *run) awaitSpools(ctx context.Context) error {
 		}
 		err = fmt.Errorf("the spools must be drained first: %s", shortList(problems))
 		// The messages of a suspended tenant cannot drain.
-		if r.split.Unfinished() && slices.ContainsFunc(spools, func(s store.SpoolReport) bool { return s.Messages > 0 && s.ReportedAt.After(since) }) {
+		if r.split.Unfinished() && slices.ContainsFunc(spools, func(s SpoolReport) bool { return s.Messages > 0 && s.ReportedAt.After(since) }) {
 			return finalError{err}
 		}
 		return err
 	})
 }
 
-func describeSpool(s store.SpoolReport) string {
+func describeSpool(s SpoolReport) string {
 	if s.Messages > 0 {
 		return fmt.Sprintf("spool %s of broker %q holds %s of these tenants", s.ID, s.Broker, count(int(s.Messages), "message"))
 	}
@@ -181,7 +179,7 @@ func streamingName(connInfo string) string {
 	return ""
 }
 
-func standbyNames(server store.Replication) (names []string) {
+func standbyNames(server Replication) (names []string) {
 	for _, standby := range server.Standbys {
 		names = append(names, standby.Name)
 	}

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // maxListed is the number of items that a message names.
@@ -34,11 +32,11 @@ func (r *run) progress(format string, args ...any) {
 // outcome says in which state a failure leaves the tenants.
 func (r *run) outcome() string {
 	switch {
-	case r.split.Phase == store.SplitCommitted:
+	case r.split.Phase == SplitCommitted:
 		return "The split is unfinished. Repeat it with the same servers and tenants."
 	case r.split.Unfinished():
 		return "The split is unfinished, and its tenants are suspended. Repeat it, or end it with --abandon."
-	case r.joined && r.split.Phase == store.SplitAbandoned:
+	case r.joined && r.split.Phase == SplitAbandoned:
 		return "The split is abandoned, and its tenants are back in the old cell."
 	case r.joined || !r.began.IsZero():
 		return "No split is unfinished."
@@ -63,7 +61,7 @@ Moved %s to %s. Next:
   2. Route these tenants to the new cell, and point their applications that call queen.send at it.
   3. In the old cell, drop %s. It keeps WAL until the disk is full.
   4. Back up the new cell. Later, erase in each cell the tenants that live in the other.
-`, count(len(r.tenants), "tenant"), r.to.db.Config().Address(), slot)
+`, count(len(r.tenants), "tenant"), r.to.DB.Config().Address(), slot)
 }
 
 func (r *run) printAbandoned() {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // run is one execution of the command.
@@ -19,7 +18,7 @@ type run struct {
 	out      io.Writer
 	from, to *server // to is nil for --abandon without --to
 
-	split store.Split // as the old cell last reported it
+	split Record // as the old cell last reported it
 	// joined is set once the command may have changed something, and began if it suspended the tenants.
 	joined bool
 	began  time.Time
@@ -30,12 +29,12 @@ func (r *run) execute(ctx context.Context) (err error) {
 	if r.from, err = openServer(ctx, "--from", r.fromURL, !r.force); err != nil {
 		return err
 	}
-	defer r.from.db.Close()
+	defer r.from.DB.Close()
 	if r.toURL != "" {
 		if r.to, err = openServer(ctx, "--to", r.toURL, false); err != nil {
 			return err
 		}
-		defer r.to.db.Close()
+		defer r.to.DB.Close()
 	}
 	if err := r.readOldCell(ctx); err != nil {
 		return err
@@ -47,7 +46,7 @@ func (r *run) execute(ctx context.Context) (err error) {
 }
 
 func (r *run) readOldCell(ctx context.Context) error {
-	if err := r.from.db.Locate(ctx); err != nil {
+	if err := r.from.DB.Locate(ctx); err != nil {
 		return r.from.named(err)
 	}
 	if err := r.from.checkSchema(ctx); err != nil {
@@ -103,7 +102,7 @@ func (r *run) begin(ctx context.Context) error {
 	defer cancel()
 	split, err := r.from.BeginSplit(ctx, r.tenants, r.standbyIDs())
 	if sqlcall.Ambiguous(err) {
-		r.split = store.Split{Phase: store.SplitSuspending}
+		r.split = Record{Phase: SplitSuspending}
 	}
 	if err != nil {
 		return r.from.named(err)
@@ -126,13 +125,13 @@ func (r *run) standbyIDs() []string {
 
 // finish does the work of each remaining phase.
 func (r *run) finish(ctx context.Context) error {
-	steps := map[store.SplitPhase]func(context.Context) error{
-		store.SplitSuspending: r.completeSuspension,
-		store.SplitSuspended:  r.awaitReplay,
-		store.SplitPromoting:  r.promote,
-		store.SplitCommitted:  r.activate,
+	steps := map[Phase]func(context.Context) error{
+		SplitSuspending: r.completeSuspension,
+		SplitSuspended:  r.awaitReplay,
+		SplitPromoting:  r.promote,
+		SplitCommitted:  r.activate,
 	}
-	for r.split.Phase != store.SplitFinished {
+	for r.split.Phase != SplitFinished {
 		step, ok := steps[r.split.Phase]
 		if !ok {
 			return fmt.Errorf("the split is in phase %q, which this version cannot continue", r.split.Phase)
@@ -153,7 +152,7 @@ func (r *run) finish(ctx context.Context) error {
 }
 
 // follow takes the split that the old cell has returned, and fails unless it is still this one.
-func (r *run) follow(latest store.Split, err error) error {
+func (r *run) follow(latest Record, err error) error {
 	if err != nil {
 		return r.from.named(err)
 	}
@@ -162,7 +161,7 @@ func (r *run) follow(latest store.Split, err error) error {
 	switch {
 	case !same:
 		return finalError{errors.New("the old cell no longer has this split: another has replaced it, or a failover has taken it back")}
-	case latest.Phase == store.SplitAbandoned:
+	case latest.Phase == SplitAbandoned:
 		return finalError{errors.New("another command has abandoned the split")}
 	}
 	return nil
@@ -225,13 +224,13 @@ var errCommitted = errors.New("the split cannot be abandoned, because the new ce
 
 // undo resumes the tenants after a failure, unless the promotion has been requested.
 func (r *run) undo(ctx context.Context) error {
-	if !r.joined || r.split.Phase != store.SplitSuspending && r.split.Phase != store.SplitSuspended || r.copyIsActive() {
+	if !r.joined || r.split.Phase != SplitSuspending && r.split.Phase != SplitSuspended || r.copyIsActive() {
 		return nil
 	}
-	return r.abandonIn(context.WithoutCancel(ctx), store.SplitSuspending, store.SplitSuspended)
+	return r.abandonIn(context.WithoutCancel(ctx), SplitSuspending, SplitSuspended)
 }
 
-func (r *run) abandonIn(ctx context.Context, phases ...store.SplitPhase) error {
+func (r *run) abandonIn(ctx context.Context, phases ...Phase) error {
 	return r.await(ctx, r.timeout, func(ctx context.Context) error {
 		latest, err := r.from.AbandonSplit(ctx, r.split.ID, r.force, phases...)
 		if err == nil {
@@ -244,9 +243,9 @@ func (r *run) abandonIn(ctx context.Context, phases ...store.SplitPhase) error {
 // abandonSplit implements --abandon.
 func (r *run) abandonSplit(ctx context.Context) error {
 	switch {
-	case r.split.Phase == store.SplitFinished, r.split.Phase == store.SplitActive:
+	case r.split.Phase == SplitFinished, r.split.Phase == SplitActive:
 		return errors.New("the latest split has finished, so it cannot be abandoned")
-	case r.split.Phase == store.SplitCommitted && !r.force:
+	case r.split.Phase == SplitCommitted && !r.force:
 		return errCommitted
 	case !r.split.Unfinished() && (!r.force || len(r.split.Standby) == 0):
 		r.progress("there is no unfinished split")
@@ -259,14 +258,14 @@ func (r *run) abandonSplit(ctx context.Context) error {
 		r.progress("dry run: the split can be abandoned, and nothing was changed")
 		return nil
 	}
-	phases := []store.SplitPhase{store.SplitSuspending, store.SplitSuspended, store.SplitPromoting}
+	phases := []Phase{SplitSuspending, SplitSuspended, SplitPromoting}
 	if r.force {
 		phases = append(phases, r.split.Phase)
 	}
 	if err := r.abandonIn(ctx, phases...); err != nil {
 		return err
 	}
-	if r.split.Phase != store.SplitAbandoned {
+	if r.split.Phase != SplitAbandoned {
 		return errCommitted
 	}
 	r.printAbandoned()
@@ -293,5 +292,5 @@ func (r *run) checkOtherSide(ctx context.Context) error {
 
 // copyIsActive can be true in any phase, because a failover may take commits of the old cell back.
 func (r *run) copyIsActive() bool {
-	return r.to.isCellOf(r.split) || r.to.cell.Split.ID == r.split.ID && r.to.cell.Split.Phase == store.SplitActive
+	return r.to.isCellOf(r.split) || r.to.cell.Split.ID == r.split.ID && r.to.cell.Split.Phase == SplitActive
 }

@@ -8,17 +8,15 @@ import (
 
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/schema"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // server is one of the two databases, with what was last read of it.
 type server struct {
-	*store.Store
-	db     *pgdb.DB
+	Database
 	option string // that names it
 
-	state store.Replication
-	cell  store.Cell
+	state Replication
+	cell  Cell
 }
 
 func openServer(ctx context.Context, option, url string, oneCell bool) (*server, error) {
@@ -28,11 +26,11 @@ func openServer(ctx context.Context, option, url string, oneCell bool) (*server,
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", option, err)
 	}
-	return &server{Store: store.New(db), db: db, option: option}, nil
+	return &server{Database: Database{db}, option: option}, nil
 }
 
 // String names the server without its credentials.
-func (s *server) String() string { return s.option + " (" + s.db.Config().Address() + ")" }
+func (s *server) String() string { return s.option + " (" + s.DB.Config().Address() + ")" }
 
 // named adds the server's name to an error of its database.
 func (s *server) named(err error) error {
@@ -74,7 +72,7 @@ func (s *server) read(ctx context.Context) error {
 
 // checkSchema requires the current schema and the privileges of a service, and then reads the cell.
 func (s *server) checkSchema(ctx context.Context) error {
-	if err := schema.Check(ctx, s.db); errors.Is(err, schema.ErrNotReady) {
+	if err := schema.Check(ctx, s.DB); errors.Is(err, schema.ErrNotReady) {
 		return fmt.Errorf("%w; upgrade the cell to this version first, and let the standby replay that", s.named(err))
 	} else if err != nil {
 		return s.named(err)
@@ -90,13 +88,13 @@ func (s *server) checkSchema(ctx context.Context) error {
 }
 
 // isStandbyOf reports whether the server is the one that a split was begun with.
-func (s *server) isStandbyOf(split store.Split) bool {
+func (s *server) isStandbyOf(split Record) bool {
 	own := s.cell.Split
-	return s.isCellOf(split) || own.ID == split.ID && (own.Phase == store.SplitPromoted || own.Phase == store.SplitActive) ||
+	return s.isCellOf(split) || own.ID == split.ID && (own.Phase == SplitPromoted || own.Phase == SplitActive) ||
 		slices.ContainsFunc(s.cell.ServerIDs, func(id string) bool { return slices.Contains(split.Standby, id) })
 }
 
 // isCellOf reports whether the server is the active cell that a split has committed to.
-func (s *server) isCellOf(split store.Split) bool {
-	return (split.Phase == store.SplitCommitted || split.Phase == store.SplitFinished) && s.cell.Installation == split.Copy
+func (s *server) isCellOf(split Record) bool {
+	return (split.Phase == SplitCommitted || split.Phase == SplitFinished) && s.cell.Installation == split.Copy
 }

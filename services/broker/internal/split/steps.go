@@ -21,7 +21,7 @@ var errPromotedEarly = errors.New("--to was promoted before it had replayed the 
 
 // completeSuspension waits until all confirmed writes of the tenants are in the old cell's database.
 func (r *run) completeSuspension(ctx context.Context) error {
-	err := r.await(ctx, r.timeout, func(ctx context.Context) error { return r.from.AwaitWriters(ctx, r.tenants, writersWait) })
+	err := r.await(ctx, r.timeout, func(ctx context.Context) error { return store.New(r.from.DB).AwaitWriters(ctx, r.tenants, writersWait) })
 	if err == nil {
 		err = r.awaitSpools(ctx)
 	}
@@ -37,7 +37,7 @@ func (r *run) awaitReplay(ctx context.Context) error {
 		switch err := r.to.read(ctx); {
 		case err != nil:
 			return err
-		case r.to.cell.Split.ID == r.split.ID && r.to.cell.Split.Phase != store.SplitSuspending:
+		case r.to.cell.Split.ID == r.split.ID && r.to.cell.Split.Phase != SplitSuspending:
 			r.progress("the standby has replayed the suspension")
 			return nil
 		case !r.to.state.Standby:
@@ -57,7 +57,7 @@ func (r *run) promote(ctx context.Context) error {
 		if err := r.follow(old.Split, err); err != nil {
 			return err
 		}
-		if r.split.Phase != store.SplitPromoting {
+		if r.split.Phase != SplitPromoting {
 			return nil
 		}
 		if err := r.to.readState(ctx); err != nil {
@@ -80,7 +80,7 @@ func (r *run) recordPromotion(ctx context.Context) error {
 	if err != nil {
 		return r.to.named(err)
 	}
-	if copied.ID != r.split.ID || copied.Phase != store.SplitPromoted && copied.Phase != store.SplitActive {
+	if copied.ID != r.split.ID || copied.Phase != SplitPromoted && copied.Phase != SplitActive {
 		return finalError{r.otherServerError()}
 	}
 	r.split.Copy = copied.Copy
@@ -92,7 +92,7 @@ func (r *run) recordPromotion(ctx context.Context) error {
 func (r *run) activate(ctx context.Context) error {
 	// The phase may have been read before the synchronous standbys had it.
 	err := r.await(ctx, r.timeout, func(ctx context.Context) error { return r.follow(r.from.ConfirmSplit(ctx)) })
-	if err != nil || r.split.Phase != store.SplitCommitted {
+	if err != nil || r.split.Phase != SplitCommitted {
 		return err
 	}
 	r.progress("the old cell has given up the tenants, so the split can no longer be abandoned")

@@ -41,7 +41,7 @@ const room = 4
 // controls is a store of switches and quotas.
 type controls struct {
 	switches store.KVSwitches
-	quota    store.KVQuota
+	quota    limits.KVQuota
 }
 
 func (c *controls) Flags(context.Context, ...store.Flag) (map[store.Flag]bool, error) {
@@ -50,8 +50,8 @@ func (c *controls) Flags(context.Context, ...store.Flag) (map[store.Flag]bool, e
 
 func (c *controls) SetFlags(context.Context, map[store.Flag]bool) error { return nil }
 
-func (c *controls) KVQuotas(context.Context, int) ([]store.KVQuota, error) {
-	return []store.KVQuota{c.quota}, nil
+func (c *controls) KVQuotas(context.Context, int) ([]limits.KVQuota, error) {
+	return []limits.KVQuota{c.quota}, nil
 }
 
 // limited is a service whose tenant has a quota of a few keys and timers.
@@ -65,7 +65,7 @@ func setupLimited(t *testing.T, changes ...func(*controls)) *limited {
 	most := int64(room)
 	c := &controls{
 		switches: store.KVSwitches{KV: true, TimersSchedule: true, TimersFire: true},
-		quota:    store.KVQuota{Tenant: tenant, Granted: true, Enabled: true, MaxRows: &most, MaxTimers: &most},
+		quota:    limits.KVQuota{Tenant: tenant, Granted: true, Enabled: true, MaxRows: &most, MaxTimers: &most},
 	}
 	for _, change := range changes {
 		change(c)

@@ -13,9 +13,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/internal/pgdb"
-	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // GroupStates are the states of a group.
@@ -24,24 +21,9 @@ var GroupStates = []string{"halted", "paused", "lagging", "pending", "caught_up"
 // GroupSorts are the orders of the list. The first is the default.
 var GroupSorts = []string{"worst", "pending", "name"}
 
-// GroupSummary is the backlog of one group in one queue.
-type GroupSummary struct {
-	store.GroupSummary
-	Limits map[string]*float64 `json:"limits,omitempty"` // nil without rate limits
-}
-
 // GroupListStore computes the figures.
 type GroupListStore interface {
 	GroupSummaries(ctx context.Context, tenant uuid.UUID, queue string) ([]GroupSummary, error)
-}
-
-// GroupDatabase is the GroupListStore of a broker.
-type GroupDatabase struct{ DB *pgdb.DB }
-
-// GroupSummaries returns the groups of one queue or, if queue is empty, of all queues, in no order.
-func (d GroupDatabase) GroupSummaries(ctx context.Context, tenant uuid.UUID, queue string) (groups []GroupSummary, err error) {
-	err = sqlcall.For(d.DB, tenant).Row(ctx, "sum groups", `SELECT queen.log_group_summaries_v1($1, NULLIF($2, ''))`, []any{tenant, queue}, &groups)
-	return groups, err
 }
 
 // GroupList filters, sorts and pages the consumer groups of a tenant. It is safe for concurrent use. The stored

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // slowStore returns one group, whose backlog is the number of calls so far.
@@ -22,7 +21,7 @@ type slowStore struct {
 func (s *slowStore) GroupSummaries(context.Context, uuid.UUID, string) ([]admin.GroupSummary, error) {
 	time.Sleep(s.takes)
 	s.calls++
-	return []admin.GroupSummary{{GroupSummary: store.GroupSummary{Name: "g", Queue: "q", State: "pending", Pending: s.calls}}}, nil
+	return []admin.GroupSummary{{Name: "g", Queue: "q", State: "pending", Pending: s.calls}}, nil
 }
 
 func TestAListIsReusedForATimeThatGrowsWithItsCost(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/internal/logging"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -18,16 +17,16 @@ import (
 type Groups interface {
 	Subscribe(ctx context.Context, tenant uuid.UUID, group string, at time.Time) (json.RawMessage, error)
 	GroupQueues(ctx context.Context, tenant uuid.UUID, group string) ([]string, error)
-	DeleteGroupLabels(ctx context.Context, tenant uuid.UUID, group string, metadata bool) (store.GroupStep, error)
-	DeleteGroupStep(ctx context.Context, tenant uuid.UUID, queue, group string, metadata bool, step store.GroupStep) (store.GroupStep, error)
+	DeleteGroupLabels(ctx context.Context, tenant uuid.UUID, group string, metadata bool) (GroupStep, error)
+	DeleteGroupStep(ctx context.Context, tenant uuid.UUID, queue, group string, metadata bool, step GroupStep) (GroupStep, error)
 
-	PreviewSeek(ctx context.Context, tenant uuid.UUID, queue string, partition *string, group string, to store.SeekTo) (json.RawMessage, error)
-	SeekStep(ctx context.Context, tenant uuid.UUID, queue, group string, to store.SeekTo, step store.GroupStep) (store.GroupStep, error)
-	SeekPartition(ctx context.Context, tenant uuid.UUID, queue, partition, group string, to store.SeekTo) (json.RawMessage, error)
+	PreviewSeek(ctx context.Context, tenant uuid.UUID, queue string, partition *string, group string, to SeekTo) (json.RawMessage, error)
+	SeekStep(ctx context.Context, tenant uuid.UUID, queue, group string, to SeekTo, step GroupStep) (GroupStep, error)
+	SeekPartition(ctx context.Context, tenant uuid.UUID, queue, partition, group string, to SeekTo) (json.RawMessage, error)
 
-	Pause(ctx context.Context, at store.Scope, until time.Time) (json.RawMessage, error)
-	ResumePartition(ctx context.Context, at store.Scope) (json.RawMessage, error)
-	ResumeStep(ctx context.Context, at store.Scope, step store.GroupStep) (store.GroupStep, error)
+	Pause(ctx context.Context, at TenantScope, until time.Time) (json.RawMessage, error)
+	ResumePartition(ctx context.Context, at TenantScope) (json.RawMessage, error)
+	ResumeStep(ctx context.Context, at TenantScope, step GroupStep) (GroupStep, error)
 }
 
 // Subscribe changes the time from which a group reads, in all of its queues.
@@ -51,7 +50,7 @@ func (s *Service) DeleteGroup(ctx context.Context, call *entry.Call, group strin
 	if err != nil {
 		return nil, err
 	}
-	var step store.GroupStep
+	var step GroupStep
 	queues, err := entry.InSlot(ctx, s.deps.Slots, deleteVerb, func(ctx context.Context) (_ []string, err error) {
 		// The namespace and task subscriptions go first, so that they cannot add the group to further queues.
 		if step, err = s.deps.Groups.DeleteGroupLabels(ctx, at.Tenant, group, metadata); err != nil {
@@ -72,14 +71,14 @@ func (s *Service) DeleteGroupOfQueue(ctx context.Context, call *entry.Call, queu
 	if err != nil {
 		return nil, err
 	}
-	step, err := s.deleteFromQueue(ctx, at, metadata, store.GroupStep{})
+	step, err := s.deleteFromQueue(ctx, at, metadata, GroupStep{})
 	return step.Answer, err
 }
 
-func (s *Service) deleteFromQueue(ctx context.Context, at store.Scope, metadata bool, step store.GroupStep) (store.GroupStep, error) {
+func (s *Service) deleteFromQueue(ctx context.Context, at TenantScope, metadata bool, step GroupStep) (GroupStep, error) {
 	defer s.deleted(ctx, at.Tenant, at.Queue, at.Group)
 	defer s.deps.GroupListener.GroupDeleted(at.Tenant, at.Queue, at.Group) // after an error as well: earlier steps have removed cursors
-	return s.inSteps(ctx, deleteVerb, step, func(ctx context.Context, step store.GroupStep) (store.GroupStep, error) {
+	return s.inSteps(ctx, deleteVerb, step, func(ctx context.Context, step GroupStep) (GroupStep, error) {
 		return s.deps.Groups.DeleteGroupStep(ctx, at.Tenant, at.Queue, at.Group, metadata, step)
 	})
 }
@@ -100,7 +99,7 @@ func (s *Service) SeekQueue(ctx context.Context, call *entry.Call, queue, group 
 	if err != nil {
 		return Changed{}, err
 	}
-	return s.changeInSteps(ctx, "seek", at, func(ctx context.Context, step store.GroupStep) (store.GroupStep, error) {
+	return s.changeInSteps(ctx, "seek", at, func(ctx context.Context, step GroupStep) (GroupStep, error) {
 		return s.deps.Groups.SeekStep(ctx, at.Tenant, queue, group, to, step)
 	})
 }
@@ -132,7 +131,7 @@ func (s *Service) PreviewSeek(ctx context.Context, call *entry.Call, scope Scope
 }
 
 // enterSeek also validates the target, and converts it to the store's form.
-func enterSeek(call *entry.Call, scope Scope, seek Seek, wholeQueue bool) (at store.Scope, to store.SeekTo, err error) {
+func enterSeek(call *entry.Call, scope Scope, seek Seek, wholeQueue bool) (at TenantScope, to SeekTo, err error) {
 	at, err = enterGroup(call, entry.ControlGroup, scope)
 	instant, isTime := wire.ParseTime(seek.Timestamp, time.Now())
 	byTime, byOffset := seek.ToEnd || seek.Timestamp != "", seek.Offset != nil
@@ -145,9 +144,9 @@ func enterSeek(call *entry.Call, scope Scope, seek Seek, wholeQueue bool) (at st
 	case byTime && seek.ToStart, byOffset && (byTime || seek.ToStart || *seek.Offset < 0), seek.Timestamp != "" && !isTime:
 		return at, to, entry.Invalid(SeekTargets)
 	case seek.ToEnd:
-		return at, store.SeekTo{End: true}, nil
+		return at, SeekTo{End: true}, nil
 	}
-	return at, store.SeekTo{At: instant, Start: seek.ToStart, Offset: seek.Offset}, seek.Check()
+	return at, SeekTo{At: instant, Start: seek.ToStart, Offset: seek.Offset}, seek.Check()
 }
 
 // Pause stops deliveries to a group until the given time or, if that is zero, until Resume. It is
@@ -178,7 +177,7 @@ func (s *Service) Resume(ctx context.Context, call *entry.Call, scope Scope, wai
 			return Changed{}, err
 		}
 	}
-	changed, err := s.changeInSteps(ctx, "resume", at, func(ctx context.Context, step store.GroupStep) (store.GroupStep, error) {
+	changed, err := s.changeInSteps(ctx, "resume", at, func(ctx context.Context, step GroupStep) (GroupStep, error) {
 		return s.deps.Groups.ResumeStep(ctx, at, step)
 	})
 	if err == nil && waiting {
@@ -200,7 +199,7 @@ func (s *Service) Skip(ctx context.Context, call *entry.Call, scope Scope, offse
 }
 
 // change runs a change to cursors and announces it.
-func (s *Service) change(ctx context.Context, verb string, at store.Scope, procedure entry.Procedure) (Changed, error) {
+func (s *Service) change(ctx context.Context, verb string, at TenantScope, procedure entry.Procedure) (Changed, error) {
 	doc, err := entry.InSlot(ctx, s.deps.Slots, verb, procedure)
 	if err != nil {
 		return Changed{}, err
@@ -210,9 +209,9 @@ func (s *Service) change(ctx context.Context, verb string, at store.Scope, proce
 
 // changeInSteps is like change for the cursors of a whole queue.
 func (s *Service) changeInSteps(
-	ctx context.Context, verb string, at store.Scope, next func(context.Context, store.GroupStep) (store.GroupStep, error),
+	ctx context.Context, verb string, at TenantScope, next func(context.Context, GroupStep) (GroupStep, error),
 ) (Changed, error) {
-	step, err := s.inSteps(ctx, verb, store.GroupStep{}, next)
+	step, err := s.inSteps(ctx, verb, GroupStep{}, next)
 	if err != nil {
 		s.deps.GroupListener.CursorMoved(at.Tenant, at.Queue, "", at.Group) // earlier steps may have changed cursors
 		return Changed{}, err
@@ -222,7 +221,7 @@ func (s *Service) changeInSteps(
 
 // announce updates the hot lists, unless the result of a change reports an error. It waits for this
 // broker's list, so that the caller's next pop sees the change.
-func (s *Service) announce(ctx context.Context, at store.Scope, result json.RawMessage) (Changed, error) {
+func (s *Service) announce(ctx context.Context, at TenantScope, result json.RawMessage) (Changed, error) {
 	if _, err := entry.Checked(result, entry.ErrNotFound); err != nil {
 		return Changed{}, err
 	}

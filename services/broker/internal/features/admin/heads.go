@@ -42,8 +42,8 @@ type Skipped struct {
 // Skip dead-letters the message at the head of a partition and moves the cursor past it. That ends
 // a lease, a halt and a retry delay, but not a pause. If offset is given, it must be that of the
 // head, so that a repeated request cannot skip a second message.
-func (s *Heads) Skip(ctx context.Context, at store.Scope, offset *int64) (Skipped, error) {
-	head, err := s.Store.BeginSkip(ctx, at, offset)
+func (s *Heads) Skip(ctx context.Context, at TenantScope, offset *int64) (Skipped, error) {
+	head, err := s.database().BeginSkip(ctx, at, offset)
 	switch {
 	case err != nil:
 		return Skipped{}, err
@@ -82,10 +82,10 @@ func (s *Heads) Skip(ctx context.Context, at store.Scope, offset *int64) (Skippe
 
 // announce continues if the client disconnects. A failure only delays pops until the next rescan, so
 // it does not fail the skip, which the client would then repeat.
-func (s *Heads) announce(ctx context.Context, at store.Scope) {
+func (s *Heads) announce(ctx context.Context, at TenantScope) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), skipTimeout)
 	defer cancel()
-	if err := s.Store.EndSkip(ctx, at); err != nil {
+	if err := s.database().EndSkip(ctx, at); err != nil {
 		s.Logger.WarnContext(ctx, "pops may notice a skip late", slog.String(logging.KeyTenant, at.Tenant.String()),
 			slog.String(logging.KeyQueue, at.Queue), slog.String(logging.KeyGroup, at.Group), logging.Err(err))
 	}
@@ -96,8 +96,8 @@ func (s *Heads) announce(ctx context.Context, at store.Scope) {
 const readBytes = 8 << 20
 
 // Stuck returns a page of a group's stuck partitions as JSON.
-func (s *Heads) Stuck(ctx context.Context, f store.StuckFilter) ([]byte, error) {
-	page, found, err := s.Store.Stuck(ctx, f)
+func (s *Heads) Stuck(ctx context.Context, f StuckFilter) ([]byte, error) {
+	page, found, err := s.database().Stuck(ctx, f)
 	if err != nil {
 		return nil, err
 	}
@@ -111,9 +111,9 @@ func (s *Heads) Stuck(ctx context.Context, f store.StuckFilter) ([]byte, error) 
 }
 
 // readHeads sets the transaction id of each head that is still stored, and clears its segment.
-func (s *Heads) readHeads(ctx context.Context, partitions []store.StuckPartition) error {
+func (s *Heads) readHeads(ctx context.Context, partitions []StuckPartition) error {
 	var keys []store.SegmentKey
-	var heads []*store.StuckPartition
+	var heads []*StuckPartition
 	for i := range partitions {
 		if p := &partitions[i]; p.Segment != nil {
 			keys, heads = append(keys, store.SegmentKey{PartitionID: *p.PartitionID, Base: *p.Segment}), append(heads, p)
@@ -139,7 +139,7 @@ func (s *Heads) readHeads(ctx context.Context, partitions []store.StuckPartition
 
 // readHead needs no encryption key, because only payloads are encrypted. A damaged segment leaves the
 // id unset, so that the other partitions are still listed.
-func (s *Heads) readHead(ctx context.Context, seg store.Segment, p *store.StuckPartition) {
+func (s *Heads) readHead(ctx context.Context, seg store.Segment, p *StuckPartition) {
 	var id string
 	err := s.Reader.Unpack(seg.Blob, int(*p.Offset-seg.Base), 1, func(_ int, f segment.Frame) error {
 		id = strings.Clone(f.TransactionID)

@@ -12,23 +12,23 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/settle"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Build returns the Service and adds its routes. sp is nil without a spool.
 func Build(c *core.Core, api *httpapi.API, sp *spool.Spool) *Service {
-	heads, groups := &Heads{c}, NewGroupList(GroupDatabase{c.DB.DB})
+	db := Database{c.DB.DB}
+	heads, groups := &Heads{c}, NewGroupList(db)
 	c.OnReset(groups.Reset)
 	s := New(Deps{
-		DB: c.DB.DB, Queues: c.Store, Groups: c.Store, DeadLetters: c.Store, Heads: heads, Modes: c.Modes, Switches: c.Quotas,
+		DB: c.DB.DB, Queues: db, Groups: db, DeadLetters: db, Heads: heads, Modes: c.Modes, Switches: c.Quotas,
 		Mover: settle.NewReplayer(c.Config.Engine.PushDeadline, settle.ReplayDeps{
 			Store: settle.ReplayDatabase{Store: c.Store, DB: c.DB.DB}, Packer: c.Packer, Settings: c.Settings, IDs: c.IDs, Announcer: c.Announcer, Counters: c.Counters,
 		}),
 		Announcer: c.Announcer, GroupListener: c.Announcer, Slots: c.Gate.Slots, FlushPolls: c.Pops.Consumers.Flush, Logger: c.Logger,
 	})
 	(&Routes{
-		API: api, Admin: s, Store: c.Store, DeadLetters: c.Store, GroupList: groups, Heads: heads, Modes: c.Modes, Switches: c.Quotas,
+		API: api, Admin: s, Store: db, DeadLetters: db, GroupList: groups, Heads: heads, Modes: c.Modes, Switches: c.Quotas,
 		Spool: sp, Health: c.DB.Health, Notify: c.Announcer.Wake, MeshStats: c.Mesh.Stats,
 	}).Register()
 	return s
@@ -38,7 +38,7 @@ func Build(c *core.Core, api *httpapi.API, sp *spool.Spool) *Service {
 type Routes struct {
 	*httpapi.API
 	Admin       *Service
-	Store       *store.Store
+	Store       Database
 	DeadLetters DeadLetterLists
 	GroupList   *GroupList
 	Heads       *Heads

@@ -9,7 +9,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -59,7 +58,7 @@ func (a *Routes) groupDetails(c *httpapi.Exchange, p *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	page := store.GroupPage{
+	page := CursorFilter{
 		Group: group, Queue: p.Name("queue", wire.KindQueue), After: p.Name("after", wire.KindPartition),
 		Limit: httpapi.WholeLimit(p, groupPartitionsMax, "continue with the parameters queue and after"),
 	}
@@ -316,9 +315,9 @@ func (a *Routes) stuck(c *httpapi.Exchange, p *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	f := store.StuckFilter{
-		Scope: store.Scope{Tenant: c.Call.Tenant, Queue: queue, Group: group, Partition: p.Name("partition", wire.KindPartition)},
-		State: p.Word("state", "halted", "paused", "waiting", "expiring"),
+	f := StuckFilter{
+		TenantScope: TenantScope{Tenant: c.Call.Tenant, Queue: queue, Group: group, Partition: p.Name("partition", wire.KindPartition)},
+		State:       p.Word("state", "halted", "paused", "waiting", "expiring"),
 	}
 	f.Limit, f.Offset = httpapi.PageBounds(p, stuckPageDefault)
 	f.After = httpapi.PageToken(p, f.Offset)

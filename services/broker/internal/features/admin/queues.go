@@ -8,7 +8,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -17,7 +16,7 @@ type Queues interface {
 	Configure(ctx context.Context, tenant uuid.UUID, queue string, options json.RawMessage, merge bool) (json.RawMessage, error)
 	DeleteQueue(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
 	EndEncryption(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
-	PurgeStep(ctx context.Context, p store.Purge, kind store.PurgeKind, last store.PurgeStep) (store.PurgeStep, error)
+	PurgeStep(ctx context.Context, p PurgeTarget, kind PurgeKind, last PurgeStep) (PurgeStep, error)
 }
 
 // Configure creates a queue or changes its options. It returns the stored options, and warnings about
@@ -82,49 +81,49 @@ func (s *Service) DeleteQueue(ctx context.Context, call *entry.Call, queue strin
 }
 
 // Purged counts what a purge has deleted or, in a dry run, what it would delete.
-type Purged map[store.PurgeKind]int64
+type Purged map[PurgeKind]int64
 
 // Purge deletes the messages of a queue or of one partition.
 func (s *Service) Purge(ctx context.Context, call *entry.Call, queue string, req Purge) (Purged, error) {
 	if _, err := enter(call, entry.Purge, Scope{Queue: queue, Partition: req.Partition}); err != nil {
 		return nil, err
 	}
-	kinds := []store.PurgeKind{store.PurgeDelayed, store.PurgeStaged, store.PurgeMessages}
+	kinds := []PurgeKind{PurgeDelayed, PurgeStaged, PurgeMessages}
 	if req.DeadLetters {
-		kinds = append(kinds, store.PurgeDeadLetters)
+		kinds = append(kinds, PurgeDeadLetters)
 	}
 	if req.Traces {
-		kinds = append(kinds, store.PurgeTraces)
+		kinds = append(kinds, PurgeTraces)
 	}
-	return s.purge(ctx, store.Purge{Tenant: call.Tenant, Queue: queue, Partition: req.Partition, DryRun: req.DryRun}, kinds)
+	return s.purge(ctx, PurgeTarget{Tenant: call.Tenant, Queue: queue, Partition: req.Partition, DryRun: req.DryRun}, kinds)
 }
 
 // purge runs one pass for each kind.
-func (s *Service) purge(ctx context.Context, p store.Purge, kinds []store.PurgeKind) (_ Purged, err error) {
-	deleted := Purged{store.PurgeMessages: 0, store.PurgeDeadLetters: 0, store.PurgeTraces: 0}
+func (s *Service) purge(ctx context.Context, p PurgeTarget, kinds []PurgeKind) (_ Purged, err error) {
+	deleted := Purged{PurgeMessages: 0, PurgeDeadLetters: 0, PurgeTraces: 0}
 	released := map[string]bool{}
 	defer func() { // after an error as well: earlier steps have ended leases
 		for group := range released {
 			s.deps.GroupListener.CursorMoved(p.Tenant, p.Queue, p.Partition, group)
 		}
 	}()
-	var step store.PurgeStep
+	var step PurgeStep
 	for _, kind := range kinds {
 		for more := true; more; more = step.More {
-			step, err = entry.InSlot(ctx, s.deps.Slots, "purge", func(ctx context.Context) (store.PurgeStep, error) {
+			step, err = entry.InSlot(ctx, s.deps.Slots, "purge", func(ctx context.Context) (PurgeStep, error) {
 				return s.deps.Queues.PurgeStep(ctx, p, kind, step)
 			})
 			switch {
 			case err != nil:
 				return nil, err
-			case step.Missing != "" && deleted[store.PurgeMessages] > 0:
+			case step.Missing != "" && deleted[PurgeMessages] > 0:
 				return deleted, nil // the queue or partition had only staged messages
 			case step.Missing == wire.KindQueue:
 				return nil, entry.ErrNoQueue
 			case step.Missing != "":
 				return nil, entry.ErrNoPartition
-			case kind == store.PurgeDelayed, kind == store.PurgeStaged:
-				deleted[store.PurgeMessages] += step.Deleted
+			case kind == PurgeDelayed, kind == PurgeStaged:
+				deleted[PurgeMessages] += step.Deleted
 			default:
 				deleted[kind] += step.Deleted
 			}

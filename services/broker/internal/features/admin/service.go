@@ -71,7 +71,7 @@ type Scope struct{ Queue, Group, Partition string }
 
 // enter applies the entry rules, and returns the scope within the caller's tenant. Names that the
 // operation does not use are empty.
-func enter(call *entry.Call, op *entry.Operation, at Scope) (store.Scope, error) {
+func enter(call *entry.Call, op *entry.Operation, at Scope) (TenantScope, error) {
 	denied := call.Enter(op)
 	invalid := entry.CheckNames(at.Queue, at.Partition, at.Group)
 	if invalid == nil && at.Queue != "" {
@@ -80,11 +80,11 @@ func enter(call *entry.Call, op *entry.Operation, at Scope) (store.Scope, error)
 	if invalid == nil && at.Group != "" {
 		call.Note(slog.String(logging.KeyGroup, at.Group))
 	}
-	return store.Scope{Tenant: call.Tenant, Queue: at.Queue, Group: at.Group, Partition: at.Partition}, cmp.Or(denied, invalid, call.CheckQueues(at.Queue))
+	return TenantScope{Tenant: call.Tenant, Queue: at.Queue, Group: at.Group, Partition: at.Partition}, cmp.Or(denied, invalid, call.CheckQueues(at.Queue))
 }
 
 // enterGroup is like enter for an operation that needs a group.
-func enterGroup(call *entry.Call, op *entry.Operation, at Scope) (store.Scope, error) {
+func enterGroup(call *entry.Call, op *entry.Operation, at Scope) (TenantScope, error) {
 	scope, err := enter(call, op, at)
 	if err == nil && at.Group == "" {
 		err = entry.Invalid("consumerGroup: a name is needed")
@@ -101,10 +101,10 @@ var (
 
 // inSteps runs a change to a group from the given step to its last one.
 func (s *Service) inSteps(
-	ctx context.Context, verb string, step store.GroupStep, next func(context.Context, store.GroupStep) (store.GroupStep, error),
-) (_ store.GroupStep, err error) {
+	ctx context.Context, verb string, step GroupStep, next func(context.Context, GroupStep) (GroupStep, error),
+) (_ GroupStep, err error) {
 	for more := true; more; more = err == nil && step.More {
-		step, err = entry.InSlot(ctx, s.deps.Slots, verb, func(ctx context.Context) (store.GroupStep, error) { return next(ctx, step) })
+		step, err = entry.InSlot(ctx, s.deps.Slots, verb, func(ctx context.Context) (GroupStep, error) { return next(ctx, step) })
 	}
 	return step, err
 }

@@ -9,11 +9,10 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // EndWaits ends the retry delays of a group in a queue, and leaves its halts and pauses. The caller has checked the call.
-func (s *Service) EndWaits(ctx context.Context, at store.Scope) error {
+func (s *Service) EndWaits(ctx context.Context, at TenantScope) error {
 	ended, err := s.endWaits(ctx, at)
 	if err == nil && ended > 0 {
 		s.deps.GroupListener.CursorMoved(at.Tenant, at.Queue, "", at.Group)
@@ -22,13 +21,13 @@ func (s *Service) EndWaits(ctx context.Context, at store.Scope) error {
 }
 
 // endWaits returns the number of partitions that were waiting. It announces them only after an error.
-func (s *Service) endWaits(ctx context.Context, at store.Scope) (ended int64, err error) {
+func (s *Service) endWaits(ctx context.Context, at TenantScope) (ended int64, err error) {
 	for after := new(uuid.UUID); after != nil && err == nil; {
 		var n int64
 		n, err = entry.InSlot(ctx, s.deps.Slots, "resume", func(ctx context.Context) (n int64, err error) {
 			err = sqlcall.For(s.deps.DB, at.Tenant).Confirmed().Row(ctx, "end retry delays",
 				`SELECT r_after, r_ended FROM queen.log_end_waits_step_v1($1, $2, $3, $4, $5)`,
-				[]any{at.Group, at.Queue, at.Tenant, *after, store.GroupStepLanes}, &after, &n)
+				[]any{at.Group, at.Queue, at.Tenant, *after, GroupStepLanes}, &after, &n)
 			return n, err
 		})
 		ended += n

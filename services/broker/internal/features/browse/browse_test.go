@@ -30,7 +30,7 @@ type fakeStore struct {
 	browse.Store
 	listing  string
 	segments []store.Segment
-	place    store.Place
+	place    browse.Place
 	missing  bool // the partition does not exist
 	state    json.RawMessage
 	err      error
@@ -44,11 +44,11 @@ func (*fakeStore) MessagesSkipped(context.Context, []uuid.UUID, []int64, int) (m
 	return map[int]json.RawMessage{}, nil
 }
 
-func (f *fakeStore) ListMessages(context.Context, store.MessageFilter) (json.RawMessage, error) {
+func (f *fakeStore) ListMessages(context.Context, browse.MessageFilter) (json.RawMessage, error) {
 	return json.RawMessage(f.listing), f.err
 }
 
-func (f *fakeStore) FindMessage(context.Context, uuid.UUID, uuid.UUID, [16]byte) (store.Place, bool, error) {
+func (f *fakeStore) FindMessage(context.Context, uuid.UUID, uuid.UUID, [16]byte) (browse.Place, bool, error) {
 	return f.place, !f.missing, f.err
 }
 
@@ -140,7 +140,7 @@ type row struct {
 
 func (b *bench) page() []row {
 	b.t.Helper()
-	doc, err := b.Page(b.t.Context(), store.MessageFilter{})
+	doc, err := b.Page(b.t.Context(), browse.MessageFilter{})
 	require.NoError(b.t, err)
 	var out struct {
 		Messages []row
@@ -214,7 +214,7 @@ func TestAMessageIsShownWhole(t *testing.T) {
 	t.Parallel()
 	b := setup(t, browse.Config{PreviewBytes: 1})
 	b.stored(`"first"`, `{"a":"<&>"}`)
-	b.place = store.Place{Offset: 1, Known: true}
+	b.place = browse.Place{Offset: 1, Known: true}
 	m, err := b.message("t1")
 	require.NoError(t, err)
 	require.Equal(t, "t1", m["transactionId"])
@@ -235,14 +235,14 @@ func TestMissingMessagesAreNotFound(t *testing.T) {
 		"no segment":     {func(b *bench) { b.segments = nil }, browse.ErrNotFound},
 		"damage":         {func(b *bench) { b.segments[0].Blob = []byte("x") }, browse.ErrDecode},
 		"deleted since":  {func(b *bench) { b.state = nil }, browse.ErrNotFound},
-		"not in sidecar": {func(b *bench) { b.place = store.Place{Floor: 1} }, browse.ErrNotFound},
+		"not in sidecar": {func(b *bench) { b.place = browse.Place{Floor: 1} }, browse.ErrNotFound},
 		"database":       {func(b *bench) { b.err = errLost }, errLost},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t, browse.Config{})
 			b.stored("0")
-			b.place = store.Place{Known: true}
+			b.place = browse.Place{Known: true}
 			c.change(b)
 			_, err := b.message("unknown")
 			require.ErrorIs(t, err, c.want)
@@ -256,7 +256,7 @@ func TestTheSearchIsBounded(t *testing.T) {
 	for range 101 {
 		b.stored("0")
 	}
-	b.place = store.Place{Floor: 101}
+	b.place = browse.Place{Floor: 101}
 	m, err := b.message("t1")
 	require.NoError(t, err, "the hundredth segment from the end")
 	require.Equal(t, "t1", m["transactionId"])

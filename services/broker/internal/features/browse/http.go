@@ -15,14 +15,14 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/headers"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Build adds the routes.
 func Build(c *core.Core, api *httpapi.API) {
-	s := New(Config{PreviewBytes: c.Config.Browse.PreviewBytes}, Deps{Store: c.Store, Reader: c.Reader, Keys: c.Keys, Logger: c.Logger})
-	(&Routes{API: api, Browser: s, Traces: c.Store, Store: c.Store, Settings: c.Settings, Partitions: c.Partitions, Tenancy: c.Config.Security.Tenancy()}).Register()
+	s := New(Config{PreviewBytes: c.Config.Browse.PreviewBytes}, Deps{Store: NewStore(c.DB.DB), Reader: c.Reader, Keys: c.Keys, Logger: c.Logger})
+	db := Database{c.DB.DB}
+	(&Routes{API: api, Browser: s, Traces: db, Store: db, Settings: c.Settings, Partitions: c.Partitions, Tenancy: c.Config.Security.Tenancy()}).Register()
 }
 
 // Routes serves the routes that show messages, find partitions, and record and show traces.
@@ -30,7 +30,7 @@ type Routes struct {
 	*httpapi.API
 	Browser Browser
 	Traces  Traces
-	Store   *store.Store
+	Store   Database
 	Tenancy bool
 	// Settings and Partitions tell which traces to encrypt. They may be nil.
 	Settings   *queues.Settings
@@ -39,12 +39,12 @@ type Routes struct {
 
 // Browser renders stored messages as JSON.
 type Browser interface {
-	Page(ctx context.Context, f store.MessageFilter) ([]byte, error)
-	Search(ctx context.Context, f store.MessageFilter, c Criteria) ([]byte, error)
-	SearchAll(ctx context.Context, f store.MessageFilter, c Criteria, from Position) ([]byte, error)
-	SearchPartitions(ctx context.Context, f store.MessageFilter, text string, from Position) ([]byte, error)
-	PartitionPage(ctx context.Context, r store.PartitionRange, c Criteria) ([]byte, error)
-	MessageAt(ctx context.Context, r store.PartitionRange) ([]byte, error)
+	Page(ctx context.Context, f MessageFilter) ([]byte, error)
+	Search(ctx context.Context, f MessageFilter, c Criteria) ([]byte, error)
+	SearchAll(ctx context.Context, f MessageFilter, c Criteria, from Position) ([]byte, error)
+	SearchPartitions(ctx context.Context, f MessageFilter, text string, from Position) ([]byte, error)
+	PartitionPage(ctx context.Context, r PartitionRange, c Criteria) ([]byte, error)
+	MessageAt(ctx context.Context, r PartitionRange) ([]byte, error)
 	Message(ctx context.Context, tenant, partition uuid.UUID, txn string) ([]byte, error)
 }
 
@@ -120,7 +120,7 @@ func (a *Routes) getPartitionMessage(c *httpapi.Exchange, p *wire.Fields) error 
 
 // partitionRange reads the required parameters queue and partition. They are not part of the path,
 // where a browser would resolve names such as "..".
-func partitionRange(c *httpapi.Exchange, p *wire.Fields) store.PartitionRange {
+func partitionRange(c *httpapi.Exchange, p *wire.Fields) PartitionRange {
 	for _, required := range []string{"queue", "partition"} {
 		if !p.Given(required) {
 			p.Reject(required, "is required")
@@ -128,11 +128,11 @@ func partitionRange(c *httpapi.Exchange, p *wire.Fields) store.PartitionRange {
 	}
 	queue := p.Name("queue", wire.KindQueue)
 	p.Fail(c.Call.CheckQueues(queue))
-	return store.PartitionRange{Tenant: c.Call.Tenant, Queue: queue, Partition: p.Name("partition", wire.KindPartition)}
+	return PartitionRange{Tenant: c.Call.Tenant, Queue: queue, Partition: p.Name("partition", wire.KindPartition)}
 }
 
-func messageFilter(c *httpapi.Exchange, p *wire.Fields) store.MessageFilter {
-	f := store.MessageFilter{
+func messageFilter(c *httpapi.Exchange, p *wire.Fields) MessageFilter {
+	f := MessageFilter{
 		Scope:     c.Call.Scope(),
 		Queue:     p.Name("queue", wire.KindQueue),
 		Partition: p.Name("partition", wire.KindPartition),
@@ -203,7 +203,7 @@ func (a *Routes) searchMessages(c *httpapi.Exchange, p *wire.Fields) error {
 
 // searchPartitions handles GET /api/v1/resources/partitions with contains.
 func (a *Routes) searchPartitions(c *httpapi.Exchange, p *wire.Fields, text string) error {
-	f := store.MessageFilter{Scope: c.Call.Scope(), Queue: p.Name("queue", wire.KindQueue), Limit: p.Limit("limit", httpapi.PageDefault, 1, httpapi.PageLimitMax)}
+	f := MessageFilter{Scope: c.Call.Scope(), Queue: p.Name("queue", wire.KindQueue), Limit: p.Limit("limit", httpapi.PageDefault, 1, httpapi.PageLimitMax)}
 	from := searchPosition(p)
 	if p.Given("name") {
 		p.Reject("contains", "and name exclude each other")

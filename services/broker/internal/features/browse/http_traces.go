@@ -12,16 +12,15 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Traces is the part of the store that the trace routes use.
 type Traces interface {
-	RecordTrace(ctx context.Context, t store.Trace) (json.RawMessage, error)
-	MessageTraces(ctx context.Context, tenant, partition uuid.UUID, txn string, p store.PageArgs) (json.RawMessage, error)
-	TracesByName(ctx context.Context, scope sqlcall.Scope, name string, p store.PageArgs) (json.RawMessage, error)
-	TraceNames(ctx context.Context, scope sqlcall.Scope, p store.PageArgs) (json.RawMessage, error)
+	RecordTrace(ctx context.Context, t TraceRecord) (json.RawMessage, error)
+	MessageTraces(ctx context.Context, tenant, partition uuid.UUID, txn string, p PageArgs) (json.RawMessage, error)
+	TracesByName(ctx context.Context, scope sqlcall.Scope, name string, p PageArgs) (json.RawMessage, error)
+	TraceNames(ctx context.Context, scope sqlcall.Scope, p PageArgs) (json.RawMessage, error)
 }
 
 const (
@@ -57,7 +56,7 @@ func (a *Routes) recordTrace(c *httpapi.Exchange) error {
 		return err
 	}
 	doc, err := a.Gate.Slots.Run(c.Ctx(), "trace", entry.ErrNotFound, func(ctx context.Context) (json.RawMessage, error) {
-		return a.Traces.RecordTrace(ctx, store.Trace{
+		return a.Traces.RecordTrace(ctx, TraceRecord{
 			Tenant: c.Call.Tenant, PartitionID: t.PartitionID, TransactionID: t.TransactionID, ConsumerGroup: t.ConsumerGroup,
 			EventType: t.EventType, Data: t.Data, WorkerID: traceWorker, Names: t.Names, Tenancy: a.Tenancy,
 			Secret: a.Settings.PartitionEncrypts(ctx, a.Partitions, partition),
@@ -75,7 +74,7 @@ func (a *Routes) messageTraces(c *httpapi.Exchange, p *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	page := store.PageArgs{Limit: p.Limit("limit", httpapi.PageLimitMax, 1, httpapi.PageLimitMax), After: httpapi.PageToken(p, 0)}
+	page := PageArgs{Limit: p.Limit("limit", httpapi.PageLimitMax, 1, httpapi.PageLimitMax), After: httpapi.PageToken(p, 0)}
 	if err := p.Err(); err != nil {
 		return err
 	}
@@ -116,8 +115,8 @@ func (a *Routes) traceNames(c *httpapi.Exchange, p *wire.Fields) error {
 	})
 }
 
-func tracePage(p *wire.Fields, limit int) (store.PageArgs, error) {
-	var page store.PageArgs
+func tracePage(p *wire.Fields, limit int) (PageArgs, error) {
+	var page PageArgs
 	page.Limit, page.Offset = httpapi.PageBounds(p, limit)
 	page.After = httpapi.PageToken(p, page.Offset)
 	return page, p.Err()

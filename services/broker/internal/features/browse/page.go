@@ -75,7 +75,7 @@ type place struct {
 }
 
 // Page lists messages with their contents. It reads each segment once.
-func (s *Service) Page(ctx context.Context, f store.MessageFilter) ([]byte, error) {
+func (s *Service) Page(ctx context.Context, f MessageFilter) ([]byte, error) {
 	doc, err := s.Store.ListMessages(ctx, f)
 	if err != nil {
 		return nil, err
@@ -198,7 +198,7 @@ type partitionPage struct {
 
 // PartitionPage lists the retained messages of a partition with their contents, newest first. If c
 // is not empty, it lists those that match. An unknown partition returns entry.ErrNoPartition.
-func (s *Service) PartitionPage(ctx context.Context, r store.PartitionRange, c Criteria) ([]byte, error) {
+func (s *Service) PartitionPage(ctx context.Context, r PartitionRange, c Criteria) ([]byte, error) {
 	var p partitionPage
 	sc, err := s.scan(ctx, func(ctx context.Context, behind *message, limit int) (_ []message, more bool, err error) {
 		part := r
@@ -226,7 +226,7 @@ func (s *Service) PartitionPage(ctx context.Context, r store.PartitionRange, c C
 }
 
 // MessageAt is like Message, for the message at the offset r.Start. It can also return entry.ErrNoPartition.
-func (s *Service) MessageAt(ctx context.Context, r store.PartitionRange) ([]byte, error) {
+func (s *Service) MessageAt(ctx context.Context, r PartitionRange) ([]byte, error) {
 	r.Limit = 0
 	p, err := s.listPartition(ctx, r)
 	if err != nil {
@@ -239,7 +239,7 @@ func (s *Service) MessageAt(ctx context.Context, r store.PartitionRange) ([]byte
 	return s.detail(ctx, r.Tenant, p.PartitionID, &m)
 }
 
-func (s *Service) listPartition(ctx context.Context, r store.PartitionRange) (p partitionPage, err error) {
+func (s *Service) listPartition(ctx context.Context, r PartitionRange) (p partitionPage, err error) {
 	doc, err := s.Store.ListPartitionMessages(ctx, r)
 	switch {
 	case err != nil:

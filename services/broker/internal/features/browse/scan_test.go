@@ -12,10 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/broker/internal/features/browse"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
-func (f *fakeStore) ListPartitionMessages(_ context.Context, r store.PartitionRange) (json.RawMessage, error) {
+func (f *fakeStore) ListPartitionMessages(_ context.Context, r browse.PartitionRange) (json.RawMessage, error) {
 	var rows []string
 	for off := min(r.Start, f.segments[len(f.segments)-1].End); off >= 0 && len(rows) < r.Limit; off-- {
 		seg, _, _ := f.SegmentAt(context.Background(), partition, off)
@@ -28,7 +27,7 @@ func (f *fakeStore) ListPartitionMessages(_ context.Context, r store.PartitionRa
 func (b *bench) searchAll(text string) (offsets []int64, searched []int, unreadable int) {
 	b.t.Helper()
 	for start := int64(math.MaxInt64); ; {
-		doc, err := b.PartitionPage(b.t.Context(), store.PartitionRange{Start: start, Limit: 100}, browse.Criteria{Contains: text})
+		doc, err := b.PartitionPage(b.t.Context(), browse.PartitionRange{Start: start, Limit: 100}, browse.Criteria{Contains: text})
 		require.NoError(b.t, err)
 		var p struct {
 			Messages  []struct{ Offset int64 }

@@ -14,12 +14,11 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/internal/segment"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // Search is like Page, but lists only the messages that match. It searches a limited
 // amount, so a page can be empty and still have a next one. f.Offset must be zero.
-func (s *Service) Search(ctx context.Context, f store.MessageFilter, c Criteria) ([]byte, error) {
+func (s *Service) Search(ctx context.Context, f MessageFilter, c Criteria) ([]byte, error) {
 	unlisted, err := s.Store.HasUnlistedMessages(ctx, f)
 	if err != nil {
 		return nil, err
@@ -75,7 +74,7 @@ const (
 // fullSearch is one call of SearchAll.
 type fullSearch struct {
 	*Service
-	scope    store.MessageFilter
+	scope    MessageFilter
 	filter   *filter
 	deadline time.Time
 	bytes    int64
@@ -91,7 +90,7 @@ type fullSearch struct {
 // SearchAll lists up to f.Limit matching messages. It goes through the segments of one partition after another,
 // so unlike Search it reaches every stored message, but not in the order of time. It searches a limited amount,
 // so a page can be empty and still have a next one.
-func (s *Service) SearchAll(ctx context.Context, f store.MessageFilter, c Criteria, from Position) (_ []byte, err error) {
+func (s *Service) SearchAll(ctx context.Context, f MessageFilter, c Criteria, from Position) (_ []byte, err error) {
 	if f.Status == "failed" {
 		f.Status = "dead_letter"
 	}
@@ -146,7 +145,7 @@ func (fs *fullSearch) read(ctx context.Context) error {
 }
 
 // searchSegment moves the position below the segment, or to the first match that does not fit into this call.
-func (fs *fullSearch) searchSegment(ctx context.Context, seg *store.SearchSegment) error {
+func (fs *fullSearch) searchSegment(ctx context.Context, seg *SearchSegment) error {
 	fs.bytes += decodedSize(seg.Blob)
 	offsets, err := fs.matchingOffsets(seg)
 	if err != nil {
@@ -176,7 +175,7 @@ func (fs *fullSearch) moveTo(offset int64) int64 {
 }
 
 // matchingOffsets returns the matches in a segment, highest first.
-func (fs *fullSearch) matchingOffsets(seg *store.SearchSegment) (offsets []int64, err error) {
+func (fs *fullSearch) matchingOffsets(seg *SearchSegment) (offsets []int64, err error) {
 	var opened []byte
 	err = fs.Reader.Unpack(seg.Blob, 0, int(seg.Offset-seg.Base+1), func(i int, f segment.Frame) error {
 		if fs.filter.matchesID(&f) && !fs.filter.onlyID() {
@@ -195,12 +194,12 @@ func (fs *fullSearch) matchingOffsets(seg *store.SearchSegment) (offsets []int64
 
 // keep reads the state of the first matches, and adds those with the wanted status to the page. It returns the
 // matches that remain. Messages that were deleted meanwhile are left out.
-func (fs *fullSearch) keep(ctx context.Context, seg *store.SearchSegment, offsets []int64) ([]int64, error) {
+func (fs *fullSearch) keep(ctx context.Context, seg *SearchSegment, offsets []int64) ([]int64, error) {
 	high, n := offsets[0], 1
 	for n < min(len(offsets), fs.scope.Limit-len(fs.page.Messages)) && high-offsets[n] < searchRows {
 		n++
 	}
-	listed, err := fs.listPartition(ctx, store.PartitionRange{
+	listed, err := fs.listPartition(ctx, PartitionRange{
 		Tenant: fs.scope.Tenant, Queue: seg.Queue, Partition: seg.Partition, Start: high, Limit: int(high - offsets[n-1] + 1),
 	})
 	if err != nil && !errors.Is(err, entry.ErrNoPartition) {
@@ -224,7 +223,7 @@ const (
 
 // SearchPartitions lists up to f.Limit partitions whose names contain text. It searches a limited amount,
 // so a page can be empty and still have a next one.
-func (s *Service) SearchPartitions(ctx context.Context, f store.MessageFilter, text string, from Position) ([]byte, error) {
+func (s *Service) SearchPartitions(ctx context.Context, f MessageFilter, text string, from Position) ([]byte, error) {
 	ids, next, err := s.matchNames(ctx, f, text, from)
 	if err != nil {
 		return nil, err
@@ -250,7 +249,7 @@ func (s *Service) SearchPartitions(ctx context.Context, f store.MessageFilter, t
 }
 
 // matchNames returns the matches of one call. next has no queue if nothing is left.
-func (s *Service) matchNames(ctx context.Context, f store.MessageFilter, text string, from Position) (ids []uuid.UUID, next Position, err error) {
+func (s *Service) matchNames(ctx context.Context, f MessageFilter, text string, from Position) (ids []uuid.UUID, next Position, err error) {
 	matches, deadline := entry.NameContains(text), time.Now().Add(s.cfg.SearchTime)
 	for next = from; ; {
 		rows, err := s.Store.SearchPartitions(ctx, f, next.SearchPosition, namesPerRead+1)
@@ -275,7 +274,7 @@ func (s *Service) matchNames(ctx context.Context, f store.MessageFilter, text st
 
 // Position is where a search of all messages or partitions continues. The zero value is the start.
 type Position struct {
-	store.SearchPosition
+	SearchPosition
 	// Passed counts the messages or partitions before it.
 	Passed int64
 }

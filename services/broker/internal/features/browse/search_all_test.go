@@ -14,20 +14,20 @@ import (
 	"github.com/queenmq/queen/services/internal/store"
 )
 
-func (f *fakeStore) SearchSegments(_ context.Context, _ store.MessageFilter, _ [][]byte, from store.SearchPosition, _ int, _ int64) (out []store.SearchSegment, err error) {
+func (f *fakeStore) SearchSegments(_ context.Context, _ browse.MessageFilter, _ [][]byte, from browse.SearchPosition, _ int, _ int64) (out []browse.SearchSegment, err error) {
 	for _, s := range slices.Backward(f.segments) {
 		if from.Queue == "" || s.Base <= from.Offset {
-			out = append(out, store.SearchSegment{
-				SearchPosition: store.SearchPosition{Queue: "q", Partition: "p", Offset: s.End},
+			out = append(out, browse.SearchSegment{
+				SearchPosition: browse.SearchPosition{Queue: "q", Partition: "p", Offset: s.End},
 				SegmentKey:     store.SegmentKey{PartitionID: partition, Base: s.Base},
 				Blob:           s.Blob,
 			})
 		}
 	}
-	return append(out, store.SearchSegment{}), nil
+	return append(out, browse.SearchSegment{}), nil
 }
 
-func (*fakeStore) SearchSize(context.Context, store.MessageFilter) (partitions, messages int64, err error) {
+func (*fakeStore) SearchSize(context.Context, browse.MessageFilter) (partitions, messages int64, err error) {
 	return 0, 0, nil
 }
 
@@ -41,7 +41,7 @@ func TestSearchAllStopsAtItsBytesAndContinues(t *testing.T) {
 		}
 		var from browse.Position
 		for call, searched := range want {
-			doc, err := b.SearchAll(t.Context(), store.MessageFilter{Limit: 100}, browse.Criteria{Contains: "absent"}, from)
+			doc, err := b.SearchAll(t.Context(), browse.MessageFilter{Limit: 100}, browse.Criteria{Contains: "absent"}, from)
 			require.NoError(t, err)
 			var page struct {
 				Search struct{ Searched int }

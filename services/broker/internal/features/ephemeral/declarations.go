@@ -13,7 +13,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -103,9 +102,9 @@ func (s *Service) Configure(ctx context.Context, by Caller, queue string, option
 	storing, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
 	var stored json.RawMessage
-	previous, err := s.Store.EphemeralOptions(storing, by.Tenant, queue)
+	previous, err := s.database().EphemeralOptions(storing, by.Tenant, queue)
 	if err == nil {
-		stored, err = s.Store.DeclareEphemeral(storing, by.Tenant, queue, text)
+		stored, err = s.database().DeclareEphemeral(storing, by.Tenant, queue, text)
 	}
 	if err != nil {
 		return nil, nil, databaseError(wire.CodeEphemeralConfigureFailed, "the declaration could not be stored", err)
@@ -144,7 +143,7 @@ func (s *Service) Delete(ctx context.Context, by Caller, queue string) (Deletion
 	c := &call{Caller: by, Verb: verbDelete, Queue: queue}
 	storing, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	declared, err := s.Store.UndeclareEphemeral(storing, by.Tenant, queue)
+	declared, err := s.database().UndeclareEphemeral(storing, by.Tenant, queue)
 	if err != nil && (!dbcall.Outage(err) || dbcall.Unconfirmed(err) || s.queues.Declared(c.key())) {
 		return Deletion{}, databaseError(wire.CodeEphemeralDeleteFailed, "the declaration could not be removed", err)
 	}
@@ -204,7 +203,7 @@ func (s *Service) deleteHere(ctx context.Context, key memqueue.Key) (r reply, er
 // changes end in the same state everywhere.
 func (s *Service) refresh(ctx context.Context, key memqueue.Key) error {
 	return s.exclusively(ctx, func(ctx context.Context) error {
-		options, err := s.Store.EphemeralOptions(ctx, key.Tenant, key.Queue)
+		options, err := s.database().EphemeralOptions(ctx, key.Tenant, key.Queue)
 		if err != nil || options == nil {
 			return err
 		}
@@ -224,11 +223,11 @@ func (s *Service) declare(key memqueue.Key, stored json.RawMessage) error {
 // reload applies all stored declarations, and deletes the declared queues that have none.
 func (s *Service) reload(ctx context.Context) error {
 	finish := s.queues.BeginReload()
-	var after store.EphemeralPosition
+	var after Position
 	var skipped error
 	for more := true; more; {
 		if err := s.exclusively(ctx, func(ctx context.Context) error {
-			page, next, err := s.Store.EphemeralDeclarations(ctx, after, reloadPage)
+			page, next, err := s.database().EphemeralDeclarations(ctx, after, reloadPage)
 			for _, d := range page {
 				skipped = cmp.Or(s.declare(memqueue.Key{Tenant: d.Tenant, Queue: d.Queue}, d.Options), skipped)
 			}

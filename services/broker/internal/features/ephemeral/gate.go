@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -27,19 +28,19 @@ const (
 // gate holds the switch, the grants and the rates.
 type gate struct {
 	cfg       config.Ephemeral
-	store     *store.Store
+	store     Database
 	switches  *limits.Flags
 	outsiders *outsiders
-	grants    atomic.Pointer[map[uuid.UUID]store.EphemeralQuota]
+	grants    atomic.Pointer[map[uuid.UUID]Quota]
 
 	mu    sync.Mutex // protects rates and its limiters
 	rates *simplelru.LRU[uuid.UUID, *rate.Limiter]
 }
 
-func newGate(cfg config.Ephemeral, db *store.Store, others *outsiders, log *slog.Logger) *gate {
-	g := &gate{cfg: cfg, store: db, outsiders: others, switches: limits.NewFlags(db, log, limits.Flag{Key: store.FlagEphemeral, Name: "ephemeral", Default: true})}
+func newGate(cfg config.Ephemeral, db *pgdb.DB, others *outsiders, log *slog.Logger) *gate {
+	g := &gate{cfg: cfg, store: Database{db}, outsiders: others, switches: limits.NewFlags(store.New(db), log, limits.Flag{Key: FlagEphemeral, Name: "ephemeral", Default: true})}
 	g.rates, _ = simplelru.NewLRU[uuid.UUID, *rate.Limiter](maxTenants, nil) // it fails only for a size below 1
-	g.grants.Store(&map[uuid.UUID]store.EphemeralQuota{})
+	g.grants.Store(&map[uuid.UUID]Quota{})
 	return g
 }
 
@@ -52,7 +53,7 @@ func (g *gate) readGrants(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	grants := make(map[uuid.UUID]store.EphemeralQuota, len(rows))
+	grants := make(map[uuid.UUID]Quota, len(rows))
 	for _, row := range rows {
 		grants[row.Tenant] = row
 	}

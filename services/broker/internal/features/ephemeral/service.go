@@ -50,7 +50,7 @@ type Service struct {
 
 func newService(c *core.Core) *Service {
 	cfg, others := c.Config.Ephemeral, newOutsiders(sqlcall.ForAll(c.DB.DB), c.Mesh.Pool())
-	s := &Service{Core: c, cfg: cfg, gate: newGate(cfg, c.Store, others, c.Logger), declaring: semaphore.NewWeighted(1)}
+	s := &Service{Core: c, cfg: cfg, gate: newGate(cfg, c.DB.DB, others, c.Logger), declaring: semaphore.NewWeighted(1)}
 	s.deletions.watches = map[memqueue.Key]*deletionWatch{}
 	s.serving, s.stop = context.WithCancel(context.Background())
 	s.queues = memqueue.New(memqueue.Config{
@@ -262,7 +262,7 @@ func (s *Service) Status() Status {
 
 // Switch turns ephemeral queues on or off on all brokers, or returns entry.ErrNotStored.
 func (s *Service) Switch(ctx context.Context, on bool) error {
-	if !s.gate.switches.Change(ctx, map[store.Flag]bool{store.FlagEphemeral: on}) {
+	if !s.gate.switches.Change(ctx, map[store.Flag]bool{FlagEphemeral: on}) {
 		return entry.ErrNotStored
 	}
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)

@@ -113,7 +113,7 @@ type session struct {
 
 func (c *checker) postgres(ctx context.Context) error {
 	stats, err := read(ctx, c, "PostgreSQL statistics", func(ctx context.Context) (postgresStats, error) {
-		return decode[postgresStats](c.Store.PostgresStats(ctx))
+		return decode[postgresStats](c.reportsDB().PostgresStats(ctx))
 	})
 	for _, table := range stats.DeadTuples {
 		if table.DeadTuples >= minDeadRows && table.DeadPercentage > maxDeadPercentage {
@@ -200,7 +200,7 @@ func (u unfinishedSuspensions) age() time.Duration { return time.Duration(u.AgeM
 // tenants does not report other tenants that are simply suspended, which is normal after a split.
 func (c *checker) tenants(ctx context.Context) error {
 	s, err := read(ctx, c, "suspensions", func(ctx context.Context) (suspensionSummary, error) {
-		return decode[suspensionSummary](c.Store.SuspensionSummary(ctx, c.tenant))
+		return decode[suspensionSummary](c.ownDB().SuspensionSummary(ctx, c.tenant))
 	})
 	switch s.Cause {
 	case "":

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/reports"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -38,7 +39,7 @@ func (g *group) backlog() string {
 
 // loadGroups returns the halted groups first, and otherwise the furthest behind.
 func (c *checker) loadGroups(ctx context.Context) ([]*group, error) {
-	summaries, err := admin.GroupDatabase{DB: c.DB.DB}.GroupSummaries(ctx, c.tenant, "")
+	summaries, err := c.adminDB().GroupSummaries(ctx, c.tenant, "")
 	if err != nil {
 		return nil, err
 	}
@@ -59,8 +60,8 @@ func (c *checker) loadGroups(ctx context.Context) ([]*group, error) {
 }
 
 func (c *checker) loadHalt(ctx context.Context, g *group) error {
-	scope := store.Scope{Tenant: c.tenant, Queue: g.Queue, Group: g.Name}
-	page, _, err := c.Store.Stuck(ctx, store.StuckFilter{Scope: scope, State: "halted", Limit: 1})
+	scope := admin.TenantScope{Tenant: c.tenant, Queue: g.Queue, Group: g.Name}
+	page, _, err := c.adminDB().Stuck(ctx, admin.StuckFilter{TenantScope: scope, State: "halted", Limit: 1})
 	for _, p := range page.Partitions {
 		g.haltedPartition = p.Partition
 		if p.LastError != nil {
@@ -188,7 +189,7 @@ func (c *checker) unread(ctx context.Context, groups []*group) error {
 		Partitions, LagSeconds int64
 	}
 	queues, err := readQueues[queue](ctx, c, "unread messages", func(ctx context.Context) (json.RawMessage, error) {
-		return c.Store.QueuePage(ctx, c.scope(), store.QueueFilter{}, store.SortedPage{Sort: "lag", Limit: maxQueues})
+		return c.reportsDB().QueuePage(ctx, c.scope(), reports.QueueFilter{}, store.SortedPage{Sort: "lag", Limit: maxQueues})
 	})
 	groupLag, partitionsRead := map[string]int64{}, map[string]int64{}
 	for _, g := range groups {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
@@ -18,28 +19,28 @@ import (
 const retentionPartitions = 20_000
 
 type fullQueue struct {
-	store.BoundedQueue
+	queues.BoundedQueue
 	pending int64
 }
 
 // loadFullQueues uses the same reads as the guard that rejects pushes. The guard's own counts would
 // cover only the queues that this broker pushes to.
 func (c *checker) loadFullQueues(ctx context.Context) ([]fullQueue, error) {
-	queues, err := c.Store.BoundedQueues(ctx)
-	queues = slices.DeleteFunc(queues, func(q store.BoundedQueue) bool { return q.Tenant != c.tenant })
-	if err != nil || len(queues) == 0 {
+	bounded, err := c.queuesDB().BoundedQueues(ctx)
+	bounded = slices.DeleteFunc(bounded, func(q queues.BoundedQueue) bool { return q.Tenant != c.tenant })
+	if err != nil || len(bounded) == 0 {
 		return nil, err
 	}
-	slices.SortFunc(queues, func(a, b store.BoundedQueue) int { return cmp.Compare(a.Name, b.Name) })
-	ids := make([]uuid.UUID, len(queues))
-	for i, q := range queues {
+	slices.SortFunc(bounded, func(a, b queues.BoundedQueue) int { return cmp.Compare(a.Name, b.Name) })
+	ids := make([]uuid.UUID, len(bounded))
+	for i, q := range bounded {
 		ids[i] = q.ID
 	}
-	pending, err := c.Store.QueuesPending(ctx, ids)
+	pending, err := c.queuesDB().QueuesPending(ctx, ids)
 	var full []fullQueue
 	for i, n := range pending {
-		if n >= queues[i].MaxSize {
-			full = append(full, fullQueue{queues[i], n})
+		if n >= bounded[i].MaxSize {
+			full = append(full, fullQueue{bounded[i], n})
 		}
 	}
 	return full, err
@@ -64,13 +65,13 @@ func (c *checker) deadLetters(ctx context.Context) error {
 		Count int64
 	}
 	queues, err := readQueues[queue](ctx, c, "dead letters", func(ctx context.Context) (json.RawMessage, error) {
-		return c.Store.DLQSummary(ctx, store.DLQFilter{Scope: c.scope(), Limit: maxQueues}, 0)
+		return c.adminDB().DLQSummary(ctx, store.DLQFilter{Scope: c.scope(), Limit: maxQueues}, 0)
 	})
 	if err != nil || len(queues) == 0 {
 		return err
 	}
 	unsent, err := readQueues[queue](ctx, c, "dead letters of staged messages", func(ctx context.Context) (json.RawMessage, error) {
-		return c.Store.DLQSummary(ctx, store.DLQFilter{Scope: c.scope(), ConsumerGroup: settle.SendGroup, Limit: maxQueues}, 0)
+		return c.adminDB().DLQSummary(ctx, store.DLQFilter{Scope: c.scope(), ConsumerGroup: settle.SendGroup, Limit: maxQueues}, 0)
 	})
 	for _, q := range queues {
 		f := Finding{
@@ -108,7 +109,7 @@ type keptMessages struct {
 
 func (c *checker) retention(ctx context.Context) error {
 	queues, err := readQueues[queueRetention](ctx, c, "retention", func(ctx context.Context) (json.RawMessage, error) {
-		return c.Store.RetentionPage(ctx, c.scope(), "", "", store.SortedPage{Limit: maxQueues}, retentionPartitions)
+		return c.reportsDB().RetentionPage(ctx, c.scope(), "", "", store.SortedPage{Limit: maxQueues}, retentionPartitions)
 	})
 	for _, q := range queues {
 		switch {

@@ -54,7 +54,7 @@ func (l webhookList) byGroup() map[groupKey]*webhook {
 
 func (c *checker) readWebhooks(ctx context.Context) (webhookList, error) {
 	return read(ctx, c, "webhooks", func(ctx context.Context) (webhookList, error) {
-		list, err := decode[webhookList](c.Store.ListWebhooks(ctx, c.scope(), "", store.SortedPage{Limit: maxWebhooks}, false))
+		list, err := decode[webhookList](c.webhooksDB().ListWebhooks(ctx, c.scope(), "", store.SortedPage{Limit: maxWebhooks}, false))
 		list.readAt = time.Now()
 		return list, err
 	})

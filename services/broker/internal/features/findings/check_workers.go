@@ -27,7 +27,7 @@ func (o overview) now() time.Time { return o.Timestamp.Add(time.Since(o.received
 
 func (c *checker) readOverview(ctx context.Context) (overview, error) {
 	return read(ctx, c, "the overview", func(ctx context.Context) (overview, error) {
-		o, err := decode[overview](c.Store.Overview(ctx, c.scope(), c.Config.Security.Tenancy()))
+		o, err := decode[overview](c.reportsDB().Overview(ctx, c.scope(), c.Config.Security.Tenancy()))
 		o.received = time.Now()
 		return o, err
 	})
@@ -53,7 +53,7 @@ func (c *checker) staging(ctx context.Context) error {
 		Ready, OldestAgeMs int64
 	}
 	queues, err := readQueues[queue](ctx, c, "staged messages", func(ctx context.Context) (json.RawMessage, error) {
-		return c.Store.StagingBacklog(ctx, c.scope())
+		return c.reportsDB().StagingBacklog(ctx, c.scope())
 	})
 	for _, q := range queues {
 		if age := time.Duration(q.OldestAgeMs) * time.Millisecond; age > c.MaxOverdue {
@@ -69,11 +69,11 @@ func (c *checker) staging(ctx context.Context) error {
 }
 
 func (c *checker) timers(ctx context.Context) error {
-	return c.firing(ctx, "timer", c.Store.TimerQueues)
+	return c.firing(ctx, "timer", c.timersDB().TimerQueues)
 }
 
 func (c *checker) schedules(ctx context.Context) error {
-	return c.firing(ctx, "schedule", c.Store.ScheduleQueues)
+	return c.firing(ctx, "schedule", c.timersDB().ScheduleQueues)
 }
 
 // firingList lists the queues that have timers, or those that have schedules.

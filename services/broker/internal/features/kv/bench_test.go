@@ -10,13 +10,12 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/brokertest"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
 
 // BenchmarkCall compares a call through the service with a direct call of the store.
 func BenchmarkCall(b *testing.B) {
-	st := store.New(pgtest.New(b))
+	st := kv.Database{DB: pgtest.New(b)}
 	s := newService(b, config.KV{}, st, noQuotas{})
 	for name, op := range map[string]string{
 		"get":  aGet,

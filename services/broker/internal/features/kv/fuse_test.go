@@ -340,7 +340,7 @@ func TestConcurrentCallersGetTheirOwnResults(t *testing.T) {
 	t.Parallel()
 	const callers, rounds = 24, 40
 	db := pgtest.New(t)
-	st := store.New(db)
+	st := kv.Database{DB: db}
 	s := withCalls(t, 2, st)
 	var wg sync.WaitGroup
 	var applied atomic.Int64
@@ -381,7 +381,7 @@ func TestLockedKeyDoesNotDelayOtherKeys(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.NewConfig(t)
 	other := open(t, cfg)
-	s := withCalls(t, 1, store.New(open(t, cfg)))
+	s := withCalls(t, 1, kv.Database{DB: open(t, cfg)})
 	incr := func(key int) string { return op("incr", key) }
 	require.Empty(t, apply(t, s, incr(0)))
 	var held sync.WaitGroup

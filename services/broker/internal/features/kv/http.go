@@ -12,13 +12,12 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Build returns the Service and adds its routes.
 func Build(c *core.Core, api *httpapi.API) *Service {
-	s := New(c.Config.KV, c.Config.KVPoolSize(), Deps{Store: c.KeysStore, Gate: c.Quotas, Meter: c.Meter("kv")})
+	s := New(c.Config.KV, c.Config.KVPoolSize(), Deps{Store: Database{c.KeysDB.DB}, Gate: c.Quotas, Meter: c.Meter("kv")})
 	(&Routes{API: api, Keys: s}).Register()
 	return s
 }
@@ -278,5 +277,5 @@ func (a *Routes) kvList(c *httpapi.Exchange) error {
 	if err := c.Call.Response.Reserve(c.Ctx(), limits.KVReadBytes); err != nil {
 		return err
 	}
-	return c.Result(a.Keys.List(c.Ctx(), c.Call.Tenant, store.KVPage(page)))
+	return c.Result(a.Keys.List(c.Ctx(), c.Call.Tenant, page))
 }

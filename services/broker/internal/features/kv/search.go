@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // The limits of one call that searches keys. The bytes are those of the listed rows.
@@ -34,7 +33,7 @@ type keyName struct {
 }
 
 // search lists the keys that contain p.Contains. It reads names first, and values only for the matches.
-func (s *Service) search(ctx context.Context, tenant uuid.UUID, p store.KVPage) (json.RawMessage, error) {
+func (s *Service) search(ctx context.Context, tenant uuid.UUID, p KVPage) (json.RawMessage, error) {
 	matches, deadline := entry.NameContains(p.Contains), time.Now().Add(searchTime)
 	out := keyPage[json.RawMessage]{Rows: []json.RawMessage{}}
 	names := p
@@ -65,7 +64,7 @@ func (s *Service) search(ctx context.Context, tenant uuid.UUID, p store.KVPage) 
 }
 
 // addKey adds the row of a key to out, unless the key has been deleted meanwhile.
-func (s *Service) addKey(ctx context.Context, tenant uuid.UUID, p store.KVPage, key string, out *keyPage[json.RawMessage]) error {
+func (s *Service) addKey(ctx context.Context, tenant uuid.UUID, p KVPage, key string, out *keyPage[json.RawMessage]) error {
 	p.Prefix, p.After, p.Limit = key, "", 1
 	page, err := listKeys[json.RawMessage](ctx, s, tenant, p)
 	if err != nil || len(page.Rows) == 0 {
@@ -81,7 +80,7 @@ func (s *Service) addKey(ctx context.Context, tenant uuid.UUID, p store.KVPage, 
 	return nil
 }
 
-func listKeys[Row any](ctx context.Context, s *Service, tenant uuid.UUID, p store.KVPage) (page keyPage[Row], err error) {
+func listKeys[Row any](ctx context.Context, s *Service, tenant uuid.UUID, p KVPage) (page keyPage[Row], err error) {
 	doc, err := s.store.KVList(ctx, tenant, p)
 	if err != nil {
 		return page, err

@@ -13,7 +13,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // numberedKeys is a store whose keys are the numbers from 1 to last.
@@ -22,7 +21,7 @@ type numberedKeys struct {
 	last int
 }
 
-func (n numberedKeys) KVList(_ context.Context, _ uuid.UUID, p store.KVPage) (json.RawMessage, error) {
+func (n numberedKeys) KVList(_ context.Context, _ uuid.UUID, p kv.KVPage) (json.RawMessage, error) {
 	at, _ := strconv.Atoi(p.After) // 0 on the first page
 	var rows []map[string]string
 	for ; at < n.last && len(rows) < p.Limit; at++ {
@@ -37,7 +36,7 @@ func TestSearchExaminesALimitedNumberOfKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		search := func(keys int, after string) string {
 			s := newService(t, config.KV{}, numberedKeys{last: keys}, quotas{})
-			page, err := s.List(t.Context(), tenant, store.KVPage{Namespace: "n", Contains: "absent", After: after})
+			page, err := s.List(t.Context(), tenant, kv.KVPage{Namespace: "n", Contains: "absent", After: after})
 			require.NoError(t, err)
 			return string(page)
 		}

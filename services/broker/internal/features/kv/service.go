@@ -24,7 +24,7 @@ import (
 type Store interface {
 	KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error)
 	KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error)
-	KVList(ctx context.Context, tenant uuid.UUID, p store.KVPage) (json.RawMessage, error)
+	KVList(ctx context.Context, tenant uuid.UUID, p KVPage) (json.RawMessage, error)
 	KVNamespaces(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error)
 }
 
@@ -146,7 +146,7 @@ func (s *Service) settle(d Demand, results json.RawMessage, err error) (Outcome,
 }
 
 // List returns one page of a namespace for the console. It counts as one read.
-func (s *Service) List(ctx context.Context, tenant uuid.UUID, p store.KVPage) (json.RawMessage, error) {
+func (s *Service) List(ctx context.Context, tenant uuid.UUID, p KVPage) (json.RawMessage, error) {
 	if p.Limit > s.cfg.PrefixLimit || p.Limit == 0 && s.cfg.PrefixLimit < pageDefault {
 		p.Limit = s.cfg.PrefixLimit
 	}

@@ -37,7 +37,7 @@ var tenant = store.DefaultTenant()
 type fakeStore struct {
 	err  error
 	ops  string
-	page store.KVPage
+	page kv.KVPage
 }
 
 func (f *fakeStore) KVApply(_ context.Context, _ uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
@@ -49,7 +49,7 @@ func (f *fakeStore) KVTogether(ctx context.Context, tenant uuid.UUID, ops json.R
 	return f.KVApply(ctx, tenant, ops)
 }
 
-func (f *fakeStore) KVList(_ context.Context, _ uuid.UUID, p store.KVPage) (json.RawMessage, error) {
+func (f *fakeStore) KVList(_ context.Context, _ uuid.UUID, p kv.KVPage) (json.RawMessage, error) {
 	f.page = p
 	return json.RawMessage(`{}`), f.err
 }
@@ -63,9 +63,9 @@ type quotas struct{}
 
 func (quotas) Flags(context.Context, ...store.Flag) (map[store.Flag]bool, error) { return nil, nil } //nolint:nilnil // no flag is stored
 func (quotas) SetFlags(context.Context, map[store.Flag]bool) error               { return nil }
-func (quotas) KVQuotas(context.Context, int) ([]store.KVQuota, error) {
+func (quotas) KVQuotas(context.Context, int) ([]limits.KVQuota, error) {
 	limit := int64(100)
-	return []store.KVQuota{{Tenant: tenant, Granted: true, Enabled: true, MaxRows: &limit, KVRows: 99}}, nil
+	return []limits.KVQuota{{Tenant: tenant, Granted: true, Enabled: true, MaxRows: &limit, KVRows: 99}}, nil
 }
 
 func newService(t testing.TB, cfg config.KV, st kv.Store, of limits.QuotaStore) *kv.Service {
@@ -142,7 +142,7 @@ func TestWritesArePausedWhileThePoolIsExhausted(t *testing.T) {
 // noQuotas is a quota store without any rows.
 type noQuotas struct{ quotas }
 
-func (noQuotas) KVQuotas(context.Context, int) ([]store.KVQuota, error) { return nil, nil }
+func (noQuotas) KVQuotas(context.Context, int) ([]limits.KVQuota, error) { return nil, nil }
 
 func TestUnreachableDatabasePausesNothing(t *testing.T) {
 	t.Parallel()
@@ -216,7 +216,7 @@ func TestPagesAreClampedToTheLimit(t *testing.T) {
 		require.Equal(t, "["+tc[1]+"]", f.ops)
 	}
 	for requested, want := range map[int]int{0: 50, 50: 50, 51: 50, 7: 7} {
-		_, err := s.List(t.Context(), tenant, store.KVPage{Namespace: "n", Limit: requested})
+		_, err := s.List(t.Context(), tenant, kv.KVPage{Namespace: "n", Limit: requested})
 		require.NoError(t, err)
 		require.Equal(t, want, f.page.Limit)
 	}
@@ -231,7 +231,7 @@ func TestSlowStatementIsATimeout(t *testing.T) {
 	other := open(t, cfg)
 	cfg.StatementTimeout, cfg.ServerEnds = 1500, true // long enough for the calls that are not blocked, which it also limits
 	db := open(t, cfg)
-	s := newService(t, config.KV{}, store.New(db), noQuotas{})
+	s := newService(t, config.KV{}, kv.Database{DB: db}, noQuotas{})
 	require.Empty(t, apply(t, s, aPut))
 	require.NoError(t, other.Do(t.Context(), "hold the row", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
@@ -250,7 +250,7 @@ func TestExhaustedPoolIsARejection(t *testing.T) {
 	cfg := pgtest.NewConfig(t)
 	cfg.PoolSize, cfg.AcquireTimeout = 2, 200*time.Millisecond
 	db := open(t, cfg)
-	s := newService(t, config.KV{}, store.New(db), noQuotas{})
+	s := newService(t, config.KV{}, kv.Database{DB: db}, noQuotas{})
 	require.Empty(t, apply(t, s, aPut))
 	nested := func(ctx context.Context, _ *pgx.Conn) error {
 		return db.Do(ctx, "hold another", func(context.Context, *pgx.Conn) error {

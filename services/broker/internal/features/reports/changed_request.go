@@ -14,10 +14,10 @@ const (
 
 // ChangedEntry requests one page of the partitions of a queue.
 type ChangedEntry struct {
-	Queue string
-	Since *time.Time // nil selects all partitions
-	After *string    // nil selects the first page
-	Limit int        // from 1 to ChangedLimitDefault
+	Queue string     `json:"queue"`
+	Since *time.Time `json:"since,omitempty"` // nil selects all partitions
+	After *string    `json:"after,omitempty"` // nil selects the first page
+	Limit int        `json:"limit"`           // from 1 to ChangedLimitDefault
 }
 
 var (

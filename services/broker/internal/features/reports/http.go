@@ -17,28 +17,28 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/buildinfo"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Build adds the routes, and returns what supplies the metrics of the installation. sp is nil without a spool.
 func Build(c *core.Core, api *httpapi.API, sp *spool.Spool) *Scrape {
+	db := Database{c.DB.DB}
 	(&Routes{
-		API: api, Store: c.Store, Queues: c.Store, Analytics: c.Store, Database: c.DB,
+		API: api, Store: db, Queues: db, Analytics: db, Pool: c.DB,
 		Prometheus: c.Telemetry.Handler(c.Logger), Version: buildinfo.Version(), Sink: c.Config.Sink, Tenancy: c.Config.Security.Tenancy(),
 	}).Register()
 	return NewScrape(c.Config.Metrics.MaxQueues, ScrapeDeps{
-		Store: scrapeDatabase{c.Store, c.DB.DB}, Waiting: c.Counters.Waiting, Away: sp.Away, Meter: c.Meter("scrape"), Log: c.Logger,
+		Store: db, Waiting: c.Counters.Waiting, Away: sp.Away, Meter: c.Meter("scrape"), Log: c.Logger,
 	})
 }
 
 // Routes serves the routes that describe queues, statistics and the health of the broker.
 type Routes struct {
 	*httpapi.API
-	Store      *store.Store
+	Store      Database
 	Queues     Queues
 	Analytics  Analytics
-	Database   Database
+	Pool       Pool
 	Prometheus http.Handler
 	Version    string
 	Sink       config.Sink
@@ -49,7 +49,7 @@ type Routes struct {
 
 // Queues is the part of the store that reads queues.
 type Queues interface {
-	ListQueues(ctx context.Context, scope sqlcall.Scope, l store.QueueList) (json.RawMessage, error)
+	ListQueues(ctx context.Context, scope sqlcall.Scope, l QueueList) (json.RawMessage, error)
 	GetQueue(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
 }
 
@@ -88,7 +88,7 @@ func (a *Routes) queueList() httpapi.Handler {
 
 // listQueues responds with the queues by name, with live counts.
 func (a *Routes) listQueues(c *httpapi.Exchange, p *wire.Fields) error {
-	list := store.QueueList{
+	list := QueueList{
 		Namespace: p.Name("namespace", wire.KindNamespace), Task: p.Name("task", wire.KindTask),
 		Limit: p.Limit("limit", 0, 1, math.MaxInt32), Offset: p.Int("offset", 0, 0, math.MaxInt32),
 		Cached: p.Word("stats", "live", "cached") == "cached",
@@ -184,15 +184,11 @@ func (a *Routes) tasks(c *httpapi.Exchange) error {
 
 // partitionsChanged handles POST /api/v1/partitions/changed.
 func (a *Routes) partitionsChanged(c *httpapi.Exchange) error {
-	requested, err := httpapi.Parse(c, ReadChanged)
+	entries, err := httpapi.Parse(c, ReadChanged)
 	if err != nil {
 		return err
 	}
-	entries := make([]store.ChangedEntry, len(requested))
-	for i, e := range requested {
-		entries[i] = store.ChangedEntry(e)
-	}
-	if err := entry.CheckQueuesOf(c.Call, entries, func(e *store.ChangedEntry) string { return e.Queue }); err != nil {
+	if err := entry.CheckQueuesOf(c.Call, entries, func(e *ChangedEntry) string { return e.Queue }); err != nil {
 		return err
 	}
 	return c.Repeating(func() error {
@@ -211,7 +207,7 @@ func (a *Routes) stagingBacklog(c *httpapi.Exchange) error {
 
 // queuePage handles GET /api/v1/resources/queues with sort, name or after.
 func (a *Routes) queuePage(c *httpapi.Exchange, p *wire.Fields) error {
-	f := store.QueueFilter{Contains: httpapi.NameFilter(p), Namespace: p.Name("namespace", wire.KindNamespace), Task: p.Name("task", wire.KindTask)}
+	f := QueueFilter{Contains: httpapi.NameFilter(p), Namespace: p.Name("namespace", wire.KindNamespace), Task: p.Name("task", wire.KindTask)}
 	page := httpapi.SortedPage(p, "name", "pending", "lag", "deadLetters", "size", "partitions")
 	if err := p.Err(); err != nil {
 		return err

@@ -26,29 +26,29 @@ type Analytics interface {
 	QueueTotals(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
 	QueueDetailTotals(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
 	QueueDepthTotals(ctx context.Context, tenant uuid.UUID, queue, group string) (json.RawMessage, error)
-	QueuePage(ctx context.Context, scope sqlcall.Scope, f store.QueueFilter, p store.SortedPage) (json.RawMessage, error)
+	QueuePage(ctx context.Context, scope sqlcall.Scope, f QueueFilter, p store.SortedPage) (json.RawMessage, error)
 	PartitionDetail(ctx context.Context, tenant uuid.UUID, queue, partition string) (json.RawMessage, error)
 	RetentionPage(ctx context.Context, scope sqlcall.Scope, queue, contains string, p store.SortedPage, partitions int) (json.RawMessage, error)
 	Overview(ctx context.Context, scope sqlcall.Scope, tenancy bool) (json.RawMessage, error)
 	Namespaces(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error)
 	Tasks(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error)
-	PartitionsChanged(ctx context.Context, tenant uuid.UUID, entries []store.ChangedEntry, floor time.Duration) (json.RawMessage, error)
+	PartitionsChanged(ctx context.Context, tenant uuid.UUID, entries []ChangedEntry, floor time.Duration) (json.RawMessage, error)
 
-	Status(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
-	StatusQueues(ctx context.Context, f store.StatusFilter) (json.RawMessage, error)
-	Analytics(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
+	Status(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
+	StatusQueues(ctx context.Context, f StatusFilter) (json.RawMessage, error)
+	Analytics(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
 	RefreshStatsNow(ctx context.Context) (json.RawMessage, error)
 
-	BacklogSeries(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
-	QueueLag(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
-	QueueOps(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
-	QueueParkedReplicas(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
-	RetentionTimeseries(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
-	SystemMetrics(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
-	WorkerMetrics(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
-	Workload(ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error)
-	DLQSignatures(ctx context.Context, f store.SignatureFilter) (json.RawMessage, error)
-	PartitionLiveness(ctx context.Context, f store.LivenessFilter) (json.RawMessage, error)
+	BacklogSeries(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
+	QueueLag(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
+	QueueOps(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
+	QueueParkedReplicas(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
+	RetentionTimeseries(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
+	SystemMetrics(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
+	WorkerMetrics(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
+	Workload(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
+	DLQSignatures(ctx context.Context, f SignatureFilter) (json.RawMessage, error)
+	PartitionLiveness(ctx context.Context, f LivenessFilter) (json.RawMessage, error)
 	PostgresStats(ctx context.Context) (json.RawMessage, error)
 }
 
@@ -85,19 +85,19 @@ func labelNames(more ...string) *wire.Names {
 // seriesFilter declares some parameters of a time series and the function that reads them.
 type seriesFilter struct {
 	names []string
-	read  func(p *wire.Fields, f *store.TimeseriesFilter)
+	read  func(p *wire.Fields, f *TimeseriesFilter)
 }
 
 // series returns the handler for a time series that takes a window and the given filters.
 func (a *Routes) series(
-	verb string, read func(r Analytics, ctx context.Context, f store.TimeseriesFilter) (json.RawMessage, error), filters ...seriesFilter,
+	verb string, read func(r Analytics, ctx context.Context, f TimeseriesFilter) (json.RawMessage, error), filters ...seriesFilter,
 ) httpapi.Handler {
 	names := []string{"from", "to"}
 	for _, filter := range filters {
 		names = append(names, filter.names...)
 	}
 	return httpapi.WithQuery(wire.NewNames(names...), func(c *httpapi.Exchange, p *wire.Fields) error {
-		var f store.TimeseriesFilter
+		var f TimeseriesFilter
 		f.From, f.To = window(p, seriesWindowMax)
 		for _, filter := range filters {
 			filter.read(p, &f)
@@ -111,20 +111,20 @@ func (a *Routes) series(
 }
 
 var (
-	byQueue = seriesFilter{[]string{"queue"}, func(p *wire.Fields, f *store.TimeseriesFilter) {
+	byQueue = seriesFilter{[]string{"queue"}, func(p *wire.Fields, f *TimeseriesFilter) {
 		f.Queue = p.Name("queue", wire.KindQueue)
 	}}
-	byLabels = seriesFilter{[]string{"namespace", "task"}, func(p *wire.Fields, f *store.TimeseriesFilter) {
+	byLabels = seriesFilter{[]string{"namespace", "task"}, func(p *wire.Fields, f *TimeseriesFilter) {
 		f.Namespace, f.Task = p.Name("namespace", wire.KindNamespace), p.Name("task", wire.KindTask)
 	}}
-	byProcess = seriesFilter{[]string{"hostname", "workerId"}, func(p *wire.Fields, f *store.TimeseriesFilter) {
+	byProcess = seriesFilter{[]string{"hostname", "workerId"}, func(p *wire.Fields, f *TimeseriesFilter) {
 		f.Hostname = p.Name("hostname", "hostname")
 		if p.Given("workerId") {
 			worker := p.Int("workerId", 0, 0, math.MaxInt32)
 			f.Worker = &worker
 		}
 	}}
-	grouped = seriesFilter{[]string{"groupBy"}, func(p *wire.Fields, f *store.TimeseriesFilter) {
+	grouped = seriesFilter{[]string{"groupBy"}, func(p *wire.Fields, f *TimeseriesFilter) {
 		var known bool
 		if f.GroupBy, known = wire.MatchWord(p.Text("groupBy"), "namespace", "task", "queue"); !known && p.Given("groupBy") {
 			p.Fail(entry.Invalid("bad groupBy"))
@@ -154,7 +154,7 @@ func window(p *wire.Fields, most time.Duration) (from, to time.Time) {
 // statusQueues handles GET /api/v1/status/queues. It returns the latest statistics. Clients send
 // from and to, which are validated but have no effect.
 func (a *Routes) statusQueues(c *httpapi.Exchange, p *wire.Fields) error {
-	f := store.StatusFilter{
+	f := StatusFilter{
 		Queue: p.Name("queue", wire.KindQueue), Namespace: p.Name("namespace", wire.KindNamespace), Task: p.Name("task", wire.KindTask),
 	}
 	f.Limit, f.Offset = httpapi.PageBounds(p, statusQueuesDefault)
@@ -190,7 +190,7 @@ func (a *Routes) statusQueue(c *httpapi.Exchange, p *wire.Fields) error {
 // messageVolume handles GET /api/v1/status/analytics. An unknown interval is treated as an hour.
 func (a *Routes) messageVolume(c *httpapi.Exchange, p *wire.Fields) error {
 	width := time.Hour
-	f := store.TimeseriesFilter{
+	f := TimeseriesFilter{
 		Queue: p.Name("queue", wire.KindQueue), Namespace: p.Name("namespace", wire.KindNamespace), Task: p.Name("task", wire.KindTask),
 		Interval: p.Word("interval", "hour", "minute", "day"),
 	}
@@ -212,7 +212,7 @@ func (a *Routes) messageVolume(c *httpapi.Exchange, p *wire.Fields) error {
 
 // backlogSeries handles GET /api/v1/analytics/backlog.
 func (a *Routes) backlogSeries(c *httpapi.Exchange, p *wire.Fields) error {
-	f := store.TimeseriesFilter{Scope: c.Call.Scope(), Queue: p.Name("queue", wire.KindQueue)}
+	f := TimeseriesFilter{Scope: c.Call.Scope(), Queue: p.Name("queue", wire.KindQueue)}
 	f.From, f.To = window(p, seriesWindowMax)
 	if f.Queue == "" && c.Call.Queues != nil {
 		p.Fail(entry.OutsideQueues("the backlog without the parameter queue covers all queues"))
@@ -238,7 +238,7 @@ const (
 
 // dlqSignatures handles GET /api/v1/analytics/dlq-signatures.
 func (a *Routes) dlqSignatures(c *httpapi.Exchange, p *wire.Fields) error {
-	f := store.SignatureFilter{Queue: p.Name("queue", wire.KindQueue), Limit: p.Clamped("limit", signaturesDefault, 1, signaturesMax)}
+	f := SignatureFilter{Queue: p.Name("queue", wire.KindQueue), Limit: p.Clamped("limit", signaturesDefault, 1, signaturesMax)}
 	if f.Queue == "" {
 		p.Fail(entry.Invalid("queue required"))
 	}
@@ -261,7 +261,7 @@ func (a *Routes) partitionLiveness(c *httpapi.Exchange, p *wire.Fields) error {
 		}
 		return &value
 	}
-	f := store.LivenessFilter{
+	f := LivenessFilter{
 		Queue: label("queue", wire.KindQueue), Namespace: label("namespace", wire.KindNamespace), Task: label("task", wire.KindTask),
 		Limit: p.Clamped("limit", livenessDefault, 1, livenessMax),
 	}

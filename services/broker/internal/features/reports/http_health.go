@@ -17,8 +17,8 @@ import (
 
 const healthTimeout = 5 * time.Second
 
-// Database is the connection pool, as GET /health and GET /metrics use it.
-type Database interface {
+// Pool is the connection pool, as GET /health and GET /metrics use it.
+type Pool interface {
 	Health(ctx context.Context) error
 	Stat() pgdb.Stat
 }
@@ -43,7 +43,7 @@ func (a *Routes) health(c *httpapi.Exchange) error {
 	body, status := healthBody{"healthy", "connected", a.Version}, http.StatusOK
 	err := entry.ErrNotConnected
 	if a.Gate.Connected() {
-		err = a.Database.Health(ctx)
+		err = a.Pool.Health(ctx)
 	}
 	if errors.Is(err, pgdb.ErrStandbyWait) {
 		body.Status, body.Database, status = "unhealthy", "waiting for a synchronous standby", httpapi.StatusOf(httpapi.ErrUnhealthy)
@@ -84,7 +84,7 @@ func (a *Routes) counters(c *httpapi.Exchange) error {
 	body.Uptime = int64(time.Since(a.began).Seconds())
 	body.Requests.Total = a.Requests()
 	body.Messages.Total = a.Pushed()
-	stat := a.Database.Stat()
+	stat := a.Pool.Stat()
 	body.Database.PoolSize, body.Database.IdleConnections = stat.Size, stat.Idle
 	body.Memory.RSS = collector.ResidentBytes()
 	return c.RespondValue(http.StatusOK, body)

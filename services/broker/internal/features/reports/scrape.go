@@ -12,7 +12,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/meters"
-	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -36,7 +35,7 @@ const Other = "other"
 
 // ScrapeStore is what a Scrape needs of the database.
 type ScrapeStore interface {
-	PrometheusMetrics(ctx context.Context, maxQueues int) (store.PrometheusMetrics, error)
+	PrometheusMetrics(ctx context.Context, maxQueues int) (PrometheusMetrics, error)
 	// ExpiringGroups lists the groups whose leases keep expiring.
 	ExpiringGroups(ctx context.Context, maxQueues int) ([]ExpiringGroup, error)
 	LimitedGroups(ctx context.Context, maxQueues int) ([]LimitedGroup, error)
@@ -54,20 +53,14 @@ type LimitedGroup struct {
 	Rate, PartitionRate float64
 }
 
-// scrapeDatabase is the ScrapeStore of a broker.
-type scrapeDatabase struct {
-	*store.Store
-	db *pgdb.DB
-}
-
 // ExpiringGroups limits the series by leaving out the groups with the fewest partitions.
-func (d scrapeDatabase) ExpiringGroups(ctx context.Context, maxQueues int) ([]ExpiringGroup, error) {
-	return sqlcall.Rows[ExpiringGroup](ctx, sqlcall.ForAll(d.db), "count expiring leases",
+func (d Database) ExpiringGroups(ctx context.Context, maxQueues int) ([]ExpiringGroup, error) {
+	return sqlcall.Rows[ExpiringGroup](ctx, sqlcall.ForAll(d.DB), "count expiring leases",
 		`SELECT r_queue, r_group, r_partitions FROM queen.group_expiring_v1($1, $2)`, maxQueues, max(maxQueues, 1))
 }
 
-func (d scrapeDatabase) LimitedGroups(ctx context.Context, maxQueues int) ([]LimitedGroup, error) {
-	return sqlcall.Rows[LimitedGroup](ctx, sqlcall.ForAll(d.db), "list rate limits",
+func (d Database) LimitedGroups(ctx context.Context, maxQueues int) ([]LimitedGroup, error) {
+	return sqlcall.Rows[LimitedGroup](ctx, sqlcall.ForAll(d.DB), "list rate limits",
 		`SELECT r_queue, r_group, r_rate, r_partition_rate FROM queen.group_limits_v1($1, $2)`, maxQueues, max(maxQueues, 1))
 }
 
@@ -174,7 +167,7 @@ func (s *Scrape) refresh(ctx context.Context) error {
 }
 
 // namesOf returns the queues with their own series. Each of them has a dead-letter count.
-func namesOf(m *store.PrometheusMetrics) map[string]bool {
+func namesOf(m *PrometheusMetrics) map[string]bool {
 	names := make(map[string]bool, len(m.DeadLetters))
 	for i := range m.DeadLetters {
 		names[m.DeadLetters[i].Queue] = true
@@ -213,14 +206,14 @@ type snapshot struct {
 	rates            []rate
 	deadLetters      []deadLetterCount
 	totalDeadLetters int64
-	staging          store.StagingMetrics
+	staging          StagingMetrics
 	suspended        map[string]map[string]int64
 	expiring         []ExpiringGroup
 	limited          []LimitedGroup
 }
 
 type rate struct {
-	store.QueueRate
+	QueueRate
 	queue, success, failed, mean, longest metric.MeasurementOption
 }
 
@@ -229,7 +222,7 @@ type deadLetterCount struct {
 	queue metric.MeasurementOption
 }
 
-func newSnapshot(m *store.PrometheusMetrics, expiring []ExpiringGroup, limited []LimitedGroup) *snapshot {
+func newSnapshot(m *PrometheusMetrics, expiring []ExpiringGroup, limited []LimitedGroup) *snapshot {
 	s := &snapshot{
 		cluster: m.Cluster, staging: m.Staging, suspended: m.Suspended, expiring: expiring, limited: limited,
 		rates: make([]rate, len(m.Rates)), deadLetters: make([]deadLetterCount, len(m.DeadLetters)),

@@ -43,16 +43,16 @@ var totals = [...]struct { //nolint:gochecknoglobals // a constant
 // rates are the per-queue gauges. Each covers the last recorded minute.
 var rates = [...]struct { //nolint:gochecknoglobals // a constant
 	name, unit, help string
-	value            func(*store.QueueRate) float64
+	value            func(*QueueRate) float64
 }{
-	{"queen.queue.push_requests_per_minute", "", "Push requests of a queue in its last minute.", func(r *store.QueueRate) float64 { return float64(r.PushRequests) }},
-	{"queen.queue.push_messages_per_minute", "", "Messages stored in a queue in its last minute.", func(r *store.QueueRate) float64 { return float64(r.PushMessages) }},
-	{"queen.queue.pop_messages_per_minute", "", "Messages of a queue delivered in its last minute.", func(r *store.QueueRate) float64 { return float64(r.PopMessages) }},
-	{"queen.queue.pop_empty_per_minute", "", "Pops of a queue that found nothing in its last minute.", func(r *store.QueueRate) float64 { return float64(r.PopEmpty) }},
-	{"queen.queue.transactions_per_minute", "", "Transactions with a queue in its last minute.", func(r *store.QueueRate) float64 { return float64(r.Transactions) }},
-	{"queen.queue.conflated_per_minute", "", "Messages of a queue that conflating groups skipped in its last minute.", func(r *store.QueueRate) float64 { return float64(r.Conflated) }},
-	{"queen.queue.parked_consumers", "", "Pops that waited for a queue in its last minute, on average.", func(r *store.QueueRate) float64 { return r.Parked }},
-	{"queen.queue.metrics_age", "s", "Age of the last minute of a queue, from its beginning.", func(r *store.QueueRate) float64 { return r.AgeSeconds }},
+	{"queen.queue.push_requests_per_minute", "", "Push requests of a queue in its last minute.", func(r *QueueRate) float64 { return float64(r.PushRequests) }},
+	{"queen.queue.push_messages_per_minute", "", "Messages stored in a queue in its last minute.", func(r *QueueRate) float64 { return float64(r.PushMessages) }},
+	{"queen.queue.pop_messages_per_minute", "", "Messages of a queue delivered in its last minute.", func(r *QueueRate) float64 { return float64(r.PopMessages) }},
+	{"queen.queue.pop_empty_per_minute", "", "Pops of a queue that found nothing in its last minute.", func(r *QueueRate) float64 { return float64(r.PopEmpty) }},
+	{"queen.queue.transactions_per_minute", "", "Transactions with a queue in its last minute.", func(r *QueueRate) float64 { return float64(r.Transactions) }},
+	{"queen.queue.conflated_per_minute", "", "Messages of a queue that conflating groups skipped in its last minute.", func(r *QueueRate) float64 { return float64(r.Conflated) }},
+	{"queen.queue.parked_consumers", "", "Pops that waited for a queue in its last minute, on average.", func(r *QueueRate) float64 { return r.Parked }},
+	{"queen.queue.metrics_age", "s", "Age of the last minute of a queue, from its beginning.", func(r *QueueRate) float64 { return r.AgeSeconds }},
 }
 
 // newInstruments adds the instruments to g. Brokers export the sweepers' backlog too, because it matters
@@ -103,7 +103,7 @@ func (in *instruments) observe(s *snapshot, o metric.Observer) {
 		o.ObserveFloat64(in.lag, r.MaxLagMillis, r.longest)
 	}
 	o.ObserveInt64(in.staged, s.staging.Messages)
-	o.ObserveInt64(in.stagedCapped, meters.Bit(s.staging.Messages >= store.StagingRowsCounted))
+	o.ObserveInt64(in.stagedCapped, meters.Bit(s.staging.Messages >= StagingRowsCounted))
 	o.ObserveFloat64(in.stagedAge, s.staging.OldestSeconds)
 	o.ObserveFloat64(in.scheduleLate, s.staging.ScheduleLateSeconds)
 	in.observeTenants(o, s)

@@ -24,7 +24,7 @@ var errAway = errors.New("away")
 // database is a fake store whose result the test sets.
 type database struct {
 	mu        sync.Mutex // protects the fields below
-	result    store.PrometheusMetrics
+	result    reports.PrometheusMetrics
 	err       error
 	takes     time.Duration
 	calls     int
@@ -37,14 +37,14 @@ func (*database) ExpiringGroups(context.Context, int) ([]reports.ExpiringGroup, 
 	return nil, nil
 }
 
-func (d *database) PrometheusMetrics(ctx context.Context, maxQueues int) (store.PrometheusMetrics, error) {
+func (d *database) PrometheusMetrics(ctx context.Context, maxQueues int) (reports.PrometheusMetrics, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.calls++
 	d.maxQueues = maxQueues
 	select {
 	case <-ctx.Done():
-		return store.PrometheusMetrics{}, ctx.Err()
+		return reports.PrometheusMetrics{}, ctx.Err()
 	case <-time.After(d.takes):
 		return d.result, d.err
 	}
@@ -65,12 +65,12 @@ func on(t *testing.T, test func(t *testing.T, b *bundle)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log, lines := logtest.NewRecorder()
-		b := &bundle{reader: sdk.NewManualReader(), log: lines, db: &database{result: store.PrometheusMetrics{
+		b := &bundle{reader: sdk.NewManualReader(), log: lines, db: &database{result: reports.PrometheusMetrics{
 			Cluster: store.WorkerMetrics{Counted: store.Counted{PushMessages: 7, AckSuccess: 4, AckFailed: 1}, DeadLetters: 2, DatabaseErrors: 3},
-			Rates: []store.QueueRate{
+			Rates: []reports.QueueRate{
 				{Queue: "q", AgeSeconds: 30, PushMessages: 60, AckFailed: 5, AvgLagMillis: 1.5, MaxLagMillis: 9, Parked: 0.5}, {Queue: "other", PopEmpty: 8},
 			},
-			DeadLetters: []store.QueueDeadLetters{
+			DeadLetters: []reports.QueueDeadLetters{
 				{Queue: "q", Count: 2}, {Queue: "idle"}, {Queue: "other", Count: 3},
 			},
 		}}}

@@ -37,10 +37,10 @@ type drain struct {
 	files *disk.Log
 
 	head    *disk.File
-	at      int64                           // the drained position of head
-	known   bool                            // at is the position that the database has
-	damaged int64                           // bytes of head that were skipped
-	tenants map[uuid.UUID]store.SpoolTenant // those of head, as read before the current round
+	at      int64                     // the drained position of head
+	known   bool                      // at is the position that the database has
+	damaged int64                     // bytes of head that were skipped
+	tenants map[uuid.UUID]TenantState // those of head, as read before the current round
 	// limit is the most messages of the next round. It halves while the database rejects a round,
 	// until one message is left.
 	limit int
@@ -138,7 +138,7 @@ func (d *drain) step(ctx context.Context) error {
 
 // locate continues at the position that the database has.
 func (d *drain) locate(ctx context.Context) error {
-	at, err := d.Store.SpoolPosition(ctx, d.head.ID)
+	at, err := d.database().SpoolPosition(ctx, d.head.ID)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (d *drain) locate(ctx context.Context) error {
 		return nil
 	}
 	d.purged = time.Now()
-	return d.Store.PurgeSpool(ctx)
+	return d.database().PurgeSpool(ctx)
 }
 
 // remove deletes the drained head, or keeps it if parts of it could not be read.

@@ -10,7 +10,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // reportInterval is the time between two reports, and so the longest that a split waits for a healthy broker.
@@ -19,7 +18,7 @@ const reportInterval = time.Second
 // reporter tells the database which tenants have messages in the spool. One goroutine owns it.
 type reporter struct {
 	*Spool
-	last     *store.SpoolContent // the last report that was stored
+	last     *Content // the last report that was stored
 	failures rate.Sometimes
 }
 
@@ -76,7 +75,7 @@ func (r *reporter) report(ctx context.Context, stopped bool) error {
 	if err := r.checkCell(ctx); err != nil {
 		return err
 	}
-	c := store.SpoolContent{ID: r.state.ID, Broker: r.Config.Server.ServerID, Suspensions: r.save(ctx), First: r.last == nil, Stopped: stopped}
+	c := Content{ID: r.state.ID, Broker: r.Config.Server.ServerID, Suspensions: r.save(ctx), First: r.last == nil, Stopped: stopped}
 	if c.First || stopped || c.Suspensions != r.last.Suspensions {
 		// The count must include the writes that were accepted under the previous set.
 		r.writing.Lock()
@@ -84,7 +83,7 @@ func (r *reporter) report(ctx context.Context, stopped bool) error {
 		r.writing.Unlock()
 	}
 	c.Messages = r.log.Load().ByTenant()
-	if err := r.Store.ReportSpool(ctx, c); err != nil {
+	if err := r.database().ReportSpool(ctx, c); err != nil {
 		return err
 	}
 	r.last = &c

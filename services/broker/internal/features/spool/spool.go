@@ -259,7 +259,7 @@ func (s *Spool) HasCell() bool {
 // checkCell makes the folder belong to the database, or returns errOtherCell. Another installation id alone is no
 // obstacle, because a new database may have replaced a lost one.
 func (s *Spool) checkCell(ctx context.Context) error {
-	id, split, err := s.Store.SpoolCell(ctx)
+	id, split, err := s.database().SpoolCell(ctx)
 	if err != nil {
 		return err
 	}

@@ -12,14 +12,13 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/spool/disk"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/segment"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // pruneInterval is the time between two checks of the files that were set aside.
 const pruneInterval = time.Second
 
 // erased reports whether a message that was received at a time must be deleted. Records round that time down.
-func erased(t store.SpoolTenant, at time.Time) bool {
+func erased(t TenantState, at time.Time) bool {
 	return t.Erased || at.Add(time.Millisecond).Before(t.ErasedBefore)
 }
 
@@ -27,7 +26,7 @@ func erased(t store.SpoolTenant, at time.Time) bool {
 // the head can be drained. It asks the database, because the broker may have missed an erasure.
 func (d *drain) checkTenants(ctx context.Context) (ok bool, err error) {
 	tenants := d.head.Tenants()
-	if d.tenants, err = d.Store.SpoolTenants(ctx, tenants); err != nil {
+	if d.tenants, err = d.database().SpoolTenants(ctx, tenants); err != nil {
 		return false, err
 	}
 	if d.head.Aside() {
@@ -117,7 +116,7 @@ func (d *drain) prune(ctx context.Context) error {
 	if err := d.checkCell(limited); err != nil {
 		return err
 	}
-	tenants, err := d.Store.SpoolTenants(limited, slices.Collect(maps.Keys(first)))
+	tenants, err := d.database().SpoolTenants(limited, slices.Collect(maps.Keys(first)))
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func (s *Service) Run(ctx context.Context) error {
 
 func (s *Service) expireDedup(ctx context.Context) (err error) {
 	for deleted := expireRows; deleted == expireRows && err == nil; {
-		deleted, err = s.Store.SQSExpireDedup(ctx, expireRows)
+		deleted, err = s.database().SQSExpireDedup(ctx, expireRows)
 	}
 	return err
 }

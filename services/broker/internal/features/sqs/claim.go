@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (
@@ -19,12 +18,12 @@ const (
 
 // claim is the result of one receive in a shared transaction.
 type claim struct {
-	messages    []store.SQSMessage
-	deadLetters []store.SQSMessage // for this request to move
-	more        bool               // visible messages were left
+	messages    []ClaimedMessage
+	deadLetters []ClaimedMessage // for this request to move
+	more        bool             // visible messages were left
 }
 
-func receiveFits(batch []*dbcall.Waiter[store.SQSRequest, claim], next store.SQSRequest) bool {
+func receiveFits(batch []*dbcall.Waiter[Claim, claim], next Claim) bool {
 	n := next.Count
 	for _, w := range batch {
 		if n += w.In.Count; next.AttemptID != "" && next.AttemptID == w.In.AttemptID {
@@ -35,7 +34,7 @@ func receiveFits(batch []*dbcall.Waiter[store.SQSRequest, claim], next store.SQS
 }
 
 // take claims messages without waiting for new ones, and moves the dead letters that it meets.
-func (q *queue) take(ctx context.Context, ask store.SQSRequest) (claim, error) {
+func (q *queue) take(ctx context.Context, ask Claim) (claim, error) {
 	deadline := time.Now().Add(contentionTimeout)
 	for attempt := 0; !q.Modes.PopMaintenance(); {
 		c, err := q.receives.do(ctx, ask)
@@ -57,8 +56,8 @@ func (q *queue) take(ctx context.Context, ask store.SQSRequest) (claim, error) {
 }
 
 // claimMessages serves several receives in one transaction.
-func (q *queue) claimMessages(ctx context.Context, requests []store.SQSRequest) ([]claim, error) {
-	room, err := q.inFlight.room(func() (int, error) { return q.Store.SQSInFlight(ctx, q.SQSQueue) })
+func (q *queue) claimMessages(ctx context.Context, requests []Claim) ([]claim, error) {
+	room, err := q.inFlight.room(func() (int, error) { return q.database().SQSInFlight(ctx, q.StoredQueue) })
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +67,7 @@ func (q *queue) claimMessages(ctx context.Context, requests []store.SQSRequest) 
 		room -= requests[i].Count
 	}
 	from := q.scan.get()
-	received, err := q.Store.SQSReceive(ctx, q.SQSQueue, store.SQSReceive{Requests: requests, From: from, MaxMoves: maxMove})
+	received, err := q.database().SQSReceive(ctx, q.StoredQueue, ReceiveCall{Requests: requests, From: from, MaxMoves: maxMove})
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +106,7 @@ func (s *scanStart) get() time.Time {
 }
 
 // advance records the result of a receive that began at from.
-func (s *scanStart) advance(from time.Time, r *store.SQSReceived) {
+func (s *scanStart) advance(from time.Time, r *ReceiveResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if r.Now.IsZero() { // the paused messages must be found after a resume

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 func TestInFlightLimitIsReachedExactlyWithFewCounts(t *testing.T) {
@@ -39,13 +37,13 @@ func TestScanStartPassesNoKnownMessageAndExpiresUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var scan scanStart
 		left := time.Now().Add(-time.Hour)
-		scan.advance(scan.get(), &store.SQSReceived{Now: time.Now(), Next: left})
+		scan.advance(scan.get(), &ReceiveResult{Now: time.Now(), Next: left})
 		require.Equal(t, left, scan.get())
-		scan.advance(scan.get(), &store.SQSReceived{Next: time.Now()})
+		scan.advance(scan.get(), &ReceiveResult{Next: time.Now()})
 		require.Equal(t, left, scan.get(), "during a pause")
 
 		time.Sleep(fullScanEvery)
-		scan.advance(scan.get(), &store.SQSReceived{Now: time.Now()})
+		scan.advance(scan.get(), &ReceiveResult{Now: time.Now()})
 		require.Equal(t, time.Now().Add(-commitMargin), scan.get())
 		time.Sleep(time.Millisecond)
 		require.Zero(t, scan.get())

@@ -12,7 +12,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (
@@ -41,7 +40,7 @@ func (s *Service) CreateQueue(ctx context.Context, call *entry.Call, name string
 		case q != nil:
 			return s.createAgain(ctx, call, q, parsed, tags)
 		}
-		q := &store.SQSQueue{Tenant: call.Tenant, Name: name, FIFO: isFIFO(name), Attributes: map[string]string{}, Tags: map[string]string{}}
+		q := &StoredQueue{Tenant: call.Tenant, Name: name, FIFO: isFIFO(name), Attributes: map[string]string{}, Tags: map[string]string{}}
 		if err := addTags(q, tags); err != nil {
 			return err
 		}
@@ -50,7 +49,7 @@ func (s *Service) CreateQueue(ctx context.Context, call *entry.Call, name string
 	// A repeated request takes part too: the first one may have failed, or may not have reached the standbys.
 	for adopting := true; adopting && err == nil; {
 		err = s.manage(ctx, "adopt queue", func(ctx context.Context) (err error) {
-			adopting, err = s.Store.SQSAdoptStep(ctx, call.Tenant, name)
+			adopting, err = s.database().SQSAdoptStep(ctx, call.Tenant, name)
 			return err
 		})
 	}
@@ -70,7 +69,7 @@ func checkNewName(name string, attributes map[string]string) error {
 	return nil
 }
 
-func (s *Service) createAgain(ctx context.Context, call *entry.Call, q *store.SQSQueue, parsed, tags map[string]string) error {
+func (s *Service) createAgain(ctx context.Context, call *entry.Call, q *StoredQueue, parsed, tags map[string]string) error {
 	stored := withDefaults(q)
 	for name, value := range parsed {
 		// Tools send this default on their own, and it cannot end the encryption of a queue.
@@ -86,7 +85,7 @@ func (s *Service) createAgain(ctx context.Context, call *entry.Call, q *store.SQ
 }
 
 // put stores a queue with the parsed attributes of a request.
-func (s *Service) put(ctx context.Context, call *entry.Call, q *store.SQSQueue, parsed map[string]string) error {
+func (s *Service) put(ctx context.Context, call *entry.Call, q *StoredQueue, parsed map[string]string) error {
 	if err := mergeAttributes(q.Attributes, parsed); err != nil {
 		return err
 	}
@@ -99,7 +98,7 @@ func (s *Service) put(ctx context.Context, call *entry.Call, q *store.SQSQueue, 
 			return err
 		}
 	}
-	err := s.manage(ctx, "configure", func(ctx context.Context) error { return s.Store.SQSPutQueue(ctx, q, after.forSQL(q.FIFO, parsed)) })
+	err := s.manage(ctx, "configure", func(ctx context.Context) error { return s.database().SQSPutQueue(ctx, q, after.forSQL(q.FIFO, parsed)) })
 	if _, noKey := sqlcall.MissingKey(err); noKey {
 		name := attrManagedKey
 		if parsed[attrKMSKey] != "" {
@@ -126,7 +125,7 @@ func (s *Service) checkDelay(after rules, parsed map[string]string) error {
 }
 
 // update changes a queue. edit may change its tags, and returns the attributes to set.
-func (s *Service) update(ctx context.Context, call *entry.Call, name string, edit func(*store.SQSQueue) (map[string]string, error)) error {
+func (s *Service) update(ctx context.Context, call *entry.Call, name string, edit func(*StoredQueue) (map[string]string, error)) error {
 	return whileChanged(ctx, func() error {
 		q, err := s.open(ctx, call, entry.Configure, name)
 		if err != nil {
@@ -145,7 +144,7 @@ func (s *Service) update(ctx context.Context, call *entry.Call, name string, edi
 
 // SetAttributes changes the given attributes of a queue.
 func (s *Service) SetAttributes(ctx context.Context, call *entry.Call, queue string, attributes map[string]string) error {
-	return s.update(ctx, call, queue, func(*store.SQSQueue) (map[string]string, error) {
+	return s.update(ctx, call, queue, func(*StoredQueue) (map[string]string, error) {
 		if len(attributes) == 0 {
 			return nil, Missing("Attributes")
 		}
@@ -155,7 +154,7 @@ func (s *Service) SetAttributes(ctx context.Context, call *entry.Call, queue str
 
 // Tag adds or replaces tags.
 func (s *Service) Tag(ctx context.Context, call *entry.Call, queue string, tags map[string]string) error {
-	return s.update(ctx, call, queue, func(q *store.SQSQueue) (map[string]string, error) {
+	return s.update(ctx, call, queue, func(q *StoredQueue) (map[string]string, error) {
 		if len(tags) == 0 {
 			return nil, Missing("Tags")
 		}
@@ -165,7 +164,7 @@ func (s *Service) Tag(ctx context.Context, call *entry.Call, queue string, tags 
 
 // Untag removes tags.
 func (s *Service) Untag(ctx context.Context, call *entry.Call, queue string, keys []string) error {
-	return s.update(ctx, call, queue, func(q *store.SQSQueue) (_ map[string]string, err error) {
+	return s.update(ctx, call, queue, func(q *StoredQueue) (_ map[string]string, err error) {
 		for _, key := range keys {
 			delete(q.Tags, key)
 		}
@@ -176,7 +175,7 @@ func (s *Service) Untag(ctx context.Context, call *entry.Call, queue string, key
 	})
 }
 
-func addTags(q *store.SQSQueue, tags map[string]string) error {
+func addTags(q *StoredQueue, tags map[string]string) error {
 	for key, value := range tags {
 		if key == "" || utf8.RuneCountInString(key) > maxTagKeyChars || utf8.RuneCountInString(value) > maxTagValueChars || !validText(key) || !validText(value) {
 			return InvalidParameterValue.Errorf("The tag %.200q is invalid: a key has 1 to %d characters, a value up to %d, and neither has control characters.",

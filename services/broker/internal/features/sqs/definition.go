@@ -9,7 +9,6 @@ import (
 	"strconv"
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // Definition is what makes a queue an SQS queue, for the native API.
@@ -28,7 +27,7 @@ func (s *Service) Definition(ctx context.Context, call *entry.Call, name string)
 	return Definition{definedAttributes(q), q.Tags}, nil
 }
 
-func definedAttributes(q *store.SQSQueue) map[string]string {
+func definedAttributes(q *StoredQueue) map[string]string {
 	defined := maps.Clone(q.Attributes)
 	maps.DeleteFunc(defined, func(name, value string) bool { return value == queueAttributes[name].initial && name != attrRetention })
 	return defined
@@ -43,7 +42,7 @@ func (s *Service) Define(ctx context.Context, call *entry.Call, name string, d D
 	for attribute, value := range d.Attributes {
 		wanted[attribute] = cmp.Or(value, queueAttributes[attribute].initial)
 	}
-	err := s.update(ctx, call, name, func(q *store.SQSQueue) (map[string]string, error) {
+	err := s.update(ctx, call, name, func(q *StoredQueue) (map[string]string, error) {
 		q.Tags = map[string]string{}
 		return changedAttributes(definedAttributes(q), wanted, q.FIFO), addTags(q, d.Tags)
 	})

@@ -56,7 +56,7 @@ func (s *Service) list(ctx context.Context, caller *entry.Caller, prefix, target
 	}
 	limit := valueOr(page.MaxResults, maxListedQueues)
 	err = s.manage(ctx, "list queues", func(ctx context.Context) (err error) {
-		names, err = s.Store.SQSQueues(ctx, caller.Scope(), prefix, target, after, limit+1)
+		names, err = s.database().SQSQueues(ctx, caller.Scope(), prefix, target, after, limit+1)
 		return err
 	})
 	if len(names) > limit && page.MaxResults != nil {
@@ -86,7 +86,7 @@ func (s *Service) Attributes(ctx context.Context, call *entry.Call, queue string
 	var counts [len(countAttributes)]int64
 	if slices.ContainsFunc(countAttributes[:], asked) {
 		if err := s.manage(ctx, "count messages", func(ctx context.Context) (err error) {
-			counts[0], counts[1], counts[2], err = s.Store.SQSCounts(ctx, q)
+			counts[0], counts[1], counts[2], err = s.database().SQSCounts(ctx, q)
 			return err
 		}); err != nil {
 			return nil, err

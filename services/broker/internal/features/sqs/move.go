@@ -13,7 +13,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/logging"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // maxMove limits the messages that are hidden for a move at once.
@@ -29,15 +28,15 @@ const (
 // move takes hidden messages of a queue to other queues.
 type move struct {
 	*queue
-	task    *store.SQSTask    // nil for dead letters
+	task    *StoredTask       // nil for dead letters
 	targets map[string]*queue // by name; nil for one that does not exist
 	// left holds the messages without a target and unreadable the damaged ones, each with those behind them in a FIFO group.
-	left, unreadable []store.SQSMessage
+	left, unreadable []ClaimedMessage
 	failure          string // the reason for the first of these
 }
 
 // moveDeadLetters moves messages to the queue's dead-letter queue. If that is gone, they are delivered as usual.
-func (q *queue) moveDeadLetters(ctx context.Context, hidden []store.SQSMessage) {
+func (q *queue) moveDeadLetters(ctx context.Context, hidden []ClaimedMessage) {
 	if err := (&move{queue: q}).run(ctx, hidden); err != nil && !errors.Is(err, errMaintenance) {
 		q.Logger.WarnContext(ctx, "messages could not be moved to the dead-letter queue; a later receive tries again",
 			slog.String(logging.KeyTenant, q.Tenant.String()), slog.String(logging.KeyQueue, q.Name), logging.Err(err))
@@ -45,7 +44,7 @@ func (q *queue) moveDeadLetters(ctx context.Context, hidden []store.SQSMessage) 
 }
 
 // run moves messages in their order, and shows those again that it must leave. After an error, the rest stay hidden until their timeout.
-func (mv *move) run(ctx context.Context, hidden []store.SQSMessage) error {
+func (mv *move) run(ctx context.Context, hidden []ClaimedMessage) error {
 	if mv.Modes.PushMaintenance() {
 		return errMaintenance
 	}
@@ -69,7 +68,7 @@ func (mv *move) run(ctx context.Context, hidden []store.SQSMessage) error {
 }
 
 // part moves messages that are in memory together.
-func (mv *move) part(ctx context.Context, hidden []store.SQSMessage, size int64) error {
+func (mv *move) part(ctx context.Context, hidden []ClaimedMessage, size int64) error {
 	held := mv.Gate.Memory.Request()
 	defer held.Release()
 	if err := held.Grow(ctx, &held.Body, limits.Copies*size); err != nil {
@@ -79,7 +78,7 @@ func (mv *move) part(ctx context.Context, hidden []store.SQSMessage, size int64)
 	if damaged(err) {
 		mv.failure = cmp.Or(mv.failure, failureDamaged)
 		for _, h := range hidden {
-			if !slices.ContainsFunc(messages, func(m loaded) bool { return m.SQSHandle == h.SQSHandle }) {
+			if !slices.ContainsFunc(messages, func(m loaded) bool { return m.Handle == h.Handle }) {
 				mv.unreadable = append(mv.unreadable, h)
 			}
 		}
@@ -93,7 +92,7 @@ func (mv *move) part(ctx context.Context, hidden []store.SQSMessage, size int64)
 			return err
 		}
 		if target == nil {
-			mv.left = append(mv.left, m.SQSMessage)
+			mv.left = append(mv.left, m.ClaimedMessage)
 			continue
 		}
 		copied, err := mv.copyOf(&m)
@@ -117,7 +116,7 @@ func (mv *move) targetOf(ctx context.Context, m *loaded) (target *queue, err err
 		name = cmp.Or(mv.task.Destination, m.meta.Source)
 	}
 	target, known := mv.targets[name]
-	precedes := func(other store.SQSMessage) bool {
+	precedes := func(other ClaimedMessage) bool {
 		return other.PartitionID == m.PartitionID && other.Offset < m.Offset
 	}
 	switch {
@@ -136,7 +135,7 @@ func (mv *move) targetOf(ctx context.Context, m *loaded) (target *queue, err err
 
 // copyOf returns what is stored in the target. A dead letter keeps its id, and a task makes a new message.
 func (mv *move) copyOf(m *loaded) (out message, err error) {
-	out = message{Frame: m.frame, partition: mv.groupOf(m), source: m.SQSHandle, secret: m.secret}
+	out = message{Frame: m.frame, partition: mv.groupOf(m), source: m.Handle, secret: m.secret}
 	m.meta.Source, m.meta.SentMillis = mv.Name, m.sentMillis()
 	if mv.FIFO {
 		m.meta.DeduplicationID, m.meta.SentMillis = out.MessageID.String(), 0
@@ -159,14 +158,14 @@ func (mv *move) transfer(ctx context.Context, target *queue, copies []message) e
 		counter, taskID = mv.metrics.moved, &mv.task.ID
 	}
 	for copies = target.place(copies); len(copies) > 0; {
-		handles := make([]store.SQSHandle, len(copies))
+		handles := make([]Handle, len(copies))
 		for i := range copies {
 			handles[i] = copies[i].source
 		}
 		var taken []int
 		err := mv.inSlot(ctx, limits.ClassPush, "move", func(ctx context.Context) error {
-			return target.write(ctx, copies, func(segments store.SQSSegments) (stored bool, err error) {
-				taken, err = mv.Store.SQSMove(ctx, mv.SQSQueue, target.SQSQueue, handles, segments, taskID)
+			return target.write(ctx, copies, func(segments Segments) (stored bool, err error) {
+				taken, err = mv.database().SQSMove(ctx, mv.StoredQueue, target.StoredQueue, handles, segments, taskID)
 				return taken == nil, err
 			})
 		})

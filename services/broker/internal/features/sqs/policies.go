@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (
@@ -68,7 +67,7 @@ func (p redriveAllowPolicy) lists(queue string) bool {
 }
 
 // checkTarget validates the dead-letter queue of a queue.
-func (s *Service) checkTarget(ctx context.Context, q *store.SQSQueue, name string) error {
+func (s *Service) checkTarget(ctx context.Context, q *StoredQueue, name string) error {
 	target, err := s.find(ctx, q.Tenant, name)
 	switch {
 	case errors.Is(err, errNoQueue):
@@ -172,7 +171,7 @@ func (s *Service) RemovePermission(ctx context.Context, call *entry.Call, queue,
 
 // editStatements replaces the statements of a Policy. edit gets the position of the label among them, or -1.
 func (s *Service) editStatements(ctx context.Context, call *entry.Call, queue, label string, edit func(statements []any, at int) ([]any, error)) error {
-	return s.update(ctx, call, queue, func(q *store.SQSQueue) (map[string]string, error) {
+	return s.update(ctx, call, queue, func(q *StoredQueue) (map[string]string, error) {
 		if label == "" {
 			return nil, Missing("Label")
 		} else if !validName(label, maxNameChars) {

@@ -32,11 +32,11 @@ type queueKey struct {
 // queue serves the messages of one revision of an SQS queue.
 type queue struct {
 	*Service
-	*store.SQSQueue // without attributes and tags, which can be large
+	*StoredQueue // without attributes and tags, which can be large
 	rules
 
-	sends            *shared[[]message, []store.SQSSent]
-	receives         *shared[store.SQSRequest, claim]
+	sends            *shared[[]message, []SendResult]
+	receives         *shared[Claim, claim]
 	deletes, changes *shared[[]receipt, []string]
 
 	nextPartition atomic.Uint32
@@ -44,8 +44,8 @@ type queue struct {
 	inFlight      inFlightLimit
 }
 
-func (s *Service) newQueue(stored store.SQSQueue) *queue {
-	q := &queue{Service: s, SQSQueue: &stored, rules: rulesOf(stored.Attributes)}
+func (s *Service) newQueue(stored StoredQueue) *queue {
+	q := &queue{Service: s, StoredQueue: &stored, rules: rulesOf(stored.Attributes)}
 	stored.Attributes, stored.Tags = nil, nil
 	q.nextPartition.Store(rand.Uint32()) // so that brokers seldom meet in a partition
 	q.sends = newShared(s, limits.ClassPush, "sqs send", q.storeMessages, sendFits)
@@ -69,16 +69,16 @@ func enter(call *entry.Call, op *entry.Operation, name string) error {
 }
 
 // read returns a queue from the database, or nil.
-func (s *Service) read(ctx context.Context, tenant uuid.UUID, name string) (stored *store.SQSQueue, err error) {
+func (s *Service) read(ctx context.Context, tenant uuid.UUID, name string) (stored *StoredQueue, err error) {
 	err = s.inSlot(ctx, limits.ClassMaint, "read queue", func(ctx context.Context) (err error) {
-		stored, err = s.Store.SQSQueue(ctx, tenant, name)
+		stored, err = s.database().SQSQueue(ctx, tenant, name)
 		return err
 	})
 	return stored, err
 }
 
 // find is like read for a queue that clients can use. It returns errNoQueue for any other.
-func (s *Service) find(ctx context.Context, tenant uuid.UUID, name string) (*store.SQSQueue, error) {
+func (s *Service) find(ctx context.Context, tenant uuid.UUID, name string) (*StoredQueue, error) {
 	stored, err := s.read(ctx, tenant, name)
 	if err == nil && (stored == nil || stored.Adopting) {
 		s.queues.Remove(queueKey{tenant, name})
@@ -88,7 +88,7 @@ func (s *Service) find(ctx context.Context, tenant uuid.UUID, name string) (*sto
 }
 
 // open enters an operation and finds its queue.
-func (s *Service) open(ctx context.Context, call *entry.Call, op *entry.Operation, name string) (*store.SQSQueue, error) {
+func (s *Service) open(ctx context.Context, call *entry.Call, op *entry.Operation, name string) (*StoredQueue, error) {
 	if err := enter(call, op, name); err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func whileChanged(ctx context.Context, attempt func() error) error {
 	}
 }
 
-func changed(err error) bool { return errors.Is(err, errChanged) || store.SQSQueueChanged(err) }
+func changed(err error) bool { return errors.Is(err, errChanged) || QueueChanged(err) }
 
 // confirm returns an error if q is out of date. A rejection needs it, because it never reaches the database's own check.
 func (q *queue) confirm(ctx context.Context) error {

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // The names of the queue attributes that the engine refers to.
@@ -148,7 +146,7 @@ func mergeAttributes(stored, parsed map[string]string) error {
 }
 
 // withDefaults returns all attributes of a queue that can be set and have a value.
-func withDefaults(q *store.SQSQueue) map[string]string {
+func withDefaults(q *StoredQueue) map[string]string {
 	all := map[string]string{}
 	for name, a := range queueAttributes {
 		if a.initial != "" && (q.FIFO || !a.fifoOnly) {
@@ -185,8 +183,8 @@ func rulesOf(stored map[string]string) rules {
 }
 
 // forSQL returns what the database applies. Only the named attributes change the queue's options.
-func (r rules) forSQL(fifo bool, named map[string]string) store.SQSRules {
-	out := store.SQSRules{
+func (r rules) forSQL(fifo bool, named map[string]string) Rules {
+	out := Rules{
 		DeadLetterQueue: r.redrive.target, MaxReceives: r.redrive.maxReceives, Options: map[string]any{},
 		Defaults: map[string]any{"retentionEnabled": true, "retentionSeconds": r.retention, "completedRetentionSeconds": completedRetention},
 	}

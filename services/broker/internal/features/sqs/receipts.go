@@ -12,7 +12,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/internal/collector"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (
@@ -24,7 +23,7 @@ const (
 
 // formatHandle returns a receipt handle. It ends with a checksum that includes the queue, so that a damaged or
 // misdirected handle gets an error instead of deleting nothing. SQL checks the queue too.
-func formatHandle(queue uuid.UUID, h store.SQSHandle) string {
+func formatHandle(queue uuid.UUID, h Handle) string {
 	// The first byte makes the text begin with a letter. A hyphen would look like an option to the AWS CLI.
 	b := append(append(make([]byte, 0, 1+handleBytes), 1), h.PartitionID[:]...)
 	b = binary.BigEndian.AppendUint64(b, uint64(h.Offset))
@@ -34,12 +33,12 @@ func formatHandle(queue uuid.UUID, h store.SQSHandle) string {
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-func parseHandle(queue uuid.UUID, text string) (h store.SQSHandle, err error) {
+func parseHandle(queue uuid.UUID, text string) (h Handle, err error) {
 	if text == "" {
 		return h, Missing("ReceiptHandle")
 	}
 	if b, err := base64.RawURLEncoding.DecodeString(text); err == nil && len(b) == 1+handleBytes {
-		h = store.SQSHandle{
+		h = Handle{
 			PartitionID: uuid.UUID(b[1:17]), Offset: int64(binary.BigEndian.Uint64(b[17:])),
 			Token: int64(binary.BigEndian.Uint64(b[25:])), ReceiveCount: int32(binary.BigEndian.Uint32(b[33:])),
 		}
@@ -52,7 +51,7 @@ func parseHandle(queue uuid.UUID, text string) (h store.SQSHandle, err error) {
 
 // receipt is a valid handle with the new visibility timeout, if any.
 type receipt struct {
-	store.SQSHandle
+	Handle
 	seconds int
 }
 
@@ -129,7 +128,7 @@ func (q *queue) apply(ctx context.Context, to *shared[[]receipt, []string], errs
 
 func (q *queue) deleteMessages(ctx context.Context, requests [][]receipt) ([][]string, error) {
 	handles, _ := columns(requests)
-	applied, err := q.Store.SQSDelete(ctx, q.SQSQueue, handles)
+	applied, err := q.database().SQSDelete(ctx, q.StoredQueue, handles)
 	if err != nil {
 		return nil, err
 	}
@@ -140,21 +139,21 @@ func (q *queue) deleteMessages(ctx context.Context, requests [][]receipt) ([][]s
 
 func (q *queue) changeMessages(ctx context.Context, requests [][]receipt) ([][]string, error) {
 	handles, seconds := columns(requests)
-	applied, err := q.Store.SQSChange(ctx, q.SQSQueue, handles, seconds)
+	applied, err := q.database().SQSChange(ctx, q.StoredQueue, handles, seconds)
 	if err != nil {
 		return nil, err
 	}
 	return q.finish(requests, applied), nil
 }
 
-func columns(requests [][]receipt) (handles []store.SQSHandle, seconds []int) {
+func columns(requests [][]receipt) (handles []Handle, seconds []int) {
 	for _, r := range slices.Concat(requests...) {
-		handles, seconds = append(handles, r.SQSHandle), append(seconds, r.seconds)
+		handles, seconds = append(handles, r.Handle), append(seconds, r.seconds)
 	}
 	return handles, seconds
 }
 
-func (q *queue) finish(requests [][]receipt, applied store.SQSApplied) [][]string {
+func (q *queue) finish(requests [][]receipt, applied Applied) [][]string {
 	if applied.Ready {
 		q.announceReady()
 	}
@@ -162,13 +161,13 @@ func (q *queue) finish(requests [][]receipt, applied store.SQSApplied) [][]strin
 }
 
 // release makes hidden messages visible, also after ctx has ended. seconds is 0 or undoReceive.
-func (q *queue) release(ctx context.Context, messages []store.SQSMessage, seconds int) {
+func (q *queue) release(ctx context.Context, messages []ClaimedMessage, seconds int) {
 	if len(messages) == 0 {
 		return
 	}
 	receipts := make([]receipt, len(messages))
 	for i, m := range messages {
-		receipts[i] = receipt{m.SQSHandle, seconds}
+		receipts[i] = receipt{m.Handle, seconds}
 	}
 	_, _ = q.changes.do(context.WithoutCancel(ctx), receipts) // otherwise their timeout shows them
 }

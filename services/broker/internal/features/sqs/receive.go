@@ -40,7 +40,7 @@ func (s *Service) Receive(ctx context.Context, call *entry.Call, name string, re
 	began := time.Now()
 	err = s.withQueue(ctx, call.Tenant, name, func(q *queue) error {
 		defer q.Pops.Consumers.End(q.Pops.Consumers.Begin(store.PollTarget{Tenant: q.Tenant, Group: store.SQSGroup, Queue: q.Name}))
-		ask := store.SQSRequest{Count: valueOr(req.MaxMessages, 1), Seconds: valueOr(req.VisibilityTimeout, q.visibility)}
+		ask := Claim{Count: valueOr(req.MaxMessages, 1), Seconds: valueOr(req.VisibilityTimeout, q.visibility)}
 		if q.FIFO {
 			ask.AttemptID = req.AttemptID
 		}
@@ -58,7 +58,7 @@ func (s *Service) Receive(ctx context.Context, call *entry.Call, name string, re
 }
 
 // deliver builds the response for claimed messages.
-func (q *queue) deliver(ctx context.Context, call *entry.Call, req *ReceiveRequest, claimed []store.SQSMessage) ([]Received, error) {
+func (q *queue) deliver(ctx context.Context, call *entry.Call, req *ReceiveRequest, claimed []ClaimedMessage) ([]Received, error) {
 	if len(claimed) == 0 {
 		q.count(collector.Counts{PopRequests: 1, PopEmpty: 1})
 		return nil, nil
@@ -77,7 +77,7 @@ func (q *queue) deliver(ctx context.Context, call *entry.Call, req *ReceiveReque
 		m := &messages[i]
 		attributes := selectAttributes(m.Attributes, req.AttributeNames)
 		received[i] = Received{
-			MessageID: m.frame.MessageID.String(), ReceiptHandle: formatHandle(q.ID, m.SQSHandle), Body: m.Body, MD5OfBody: checksum([]byte(m.Body)),
+			MessageID: m.frame.MessageID.String(), ReceiptHandle: formatHandle(q.ID, m.Handle), Body: m.Body, MD5OfBody: checksum([]byte(m.Body)),
 			SystemAttributes: q.systemAttributes(m, req.SystemAttributeNames), Attributes: attributes, MD5OfAttributes: attributesChecksum(attributes),
 		}
 		age := max(time.Since(m.Segment.CreatedAt).Microseconds(), 0)
@@ -167,7 +167,7 @@ func (s *Service) poll(ctx context.Context) error {
 	if len(topics) == 0 {
 		return nil
 	}
-	ready, err := s.Store.SQSReady(ctx, slices.Collect(maps.Keys(topics)))
+	ready, err := s.database().SQSReady(ctx, slices.Collect(maps.Keys(topics)))
 	for _, id := range ready {
 		s.Hub.Found(topics[id])
 	}
@@ -175,7 +175,7 @@ func (s *Service) poll(ctx context.Context) error {
 }
 
 // await claims messages, and waits for some until the deadline. It checks once more then, for a timeout that has ended since the last poll.
-func (q *queue) await(ctx context.Context, ask store.SQSRequest, deadline time.Time) ([]store.SQSMessage, error) {
+func (q *queue) await(ctx context.Context, ask Claim, deadline time.Time) ([]ClaimedMessage, error) {
 	woken := make(chan struct{}, 1)
 	waiter := q.Hub.Register(q.topic(), signal.SleeperFunc(func() { wakeup.Send(woken) }))
 	defer waiter.Close()
@@ -233,7 +233,7 @@ func sleep(ctx context.Context, woken <-chan struct{}, d time.Duration) {
 
 // loaded is a claimed message with its content.
 type loaded struct {
-	store.SQSMessage
+	ClaimedMessage
 	content
 	frame  segment.Frame // without payload and headers
 	secret bool          // it is stored encrypted
@@ -244,7 +244,7 @@ func (m *loaded) sentMillis() int64 {
 }
 
 // estimateSize takes all messages of a segment to be equally large.
-func estimateSize(messages ...store.SQSMessage) (n int64) {
+func estimateSize(messages ...ClaimedMessage) (n int64) {
 	for _, m := range messages {
 		n += m.Segment.Size / (m.Segment.End - m.Segment.Base + 1)
 	}
@@ -258,7 +258,7 @@ func damaged(err error) bool {
 
 // load decodes claimed messages. It leaves out those that were deleted meanwhile, and damaged ones with the rest of their FIFO
 // group. If the error reports damage, the other messages are returned with it.
-func (q *queue) load(ctx context.Context, claimed []store.SQSMessage) (messages []loaded, damage error) {
+func (q *queue) load(ctx context.Context, claimed []ClaimedMessage) (messages []loaded, damage error) {
 	for len(claimed) > 0 {
 		first, n := claimed[0], 1
 		for n < len(claimed) && claimed[n].Segment == first.Segment && claimed[n].Offset == first.Offset+int64(n) {
@@ -272,7 +272,7 @@ func (q *queue) load(ctx context.Context, claimed []store.SQSMessage) (messages 
 			q.Logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyTenant, q.Tenant.String()), slog.String(logging.KeyQueue, q.Name),
 				slog.String(logging.KeyPartition, first.Segment.Partition), slog.Int64(logging.KeyOffset, first.Offset), logging.Err(err))
 			damage = err
-			claimed = slices.DeleteFunc(slices.Clone(claimed), func(m store.SQSMessage) bool { return q.FIFO && m.PartitionID == first.PartitionID })
+			claimed = slices.DeleteFunc(slices.Clone(claimed), func(m ClaimedMessage) bool { return q.FIFO && m.PartitionID == first.PartitionID })
 		case !errors.Is(err, deliver.ErrNotStored):
 			return nil, dbcall.Failed("read segment", err)
 		}
@@ -281,7 +281,7 @@ func (q *queue) load(ctx context.Context, claimed []store.SQSMessage) (messages 
 }
 
 // loadRun decodes consecutive messages of one segment.
-func (q *queue) loadRun(ctx context.Context, run []store.SQSMessage) (messages []loaded, err error) {
+func (q *queue) loadRun(ctx context.Context, run []ClaimedMessage) (messages []loaded, err error) {
 	var opened []byte
 	add := func(_ int, f segment.Frame) error {
 		secret := f.Sealed

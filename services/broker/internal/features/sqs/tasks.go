@@ -12,7 +12,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
@@ -36,7 +35,7 @@ func (s *Service) StartMove(ctx context.Context, call *entry.Call, req MoveReque
 	}
 	var id *uuid.UUID
 	err = s.manage(ctx, "start move task", func(ctx context.Context) (err error) {
-		id, err = s.Store.SQSStartTask(ctx, source, nameInARN(req.DestinationARN), req.MaxPerSecond)
+		id, err = s.database().SQSStartTask(ctx, source, nameInARN(req.DestinationARN), req.MaxPerSecond)
 		return err
 	})
 	switch {
@@ -51,7 +50,7 @@ func (s *Service) StartMove(ctx context.Context, call *entry.Call, req MoveReque
 	return id.String(), nil
 }
 
-func (s *Service) checkMove(ctx context.Context, call *entry.Call, source *store.SQSQueue, req MoveRequest) error {
+func (s *Service) checkMove(ctx context.Context, call *entry.Call, source *StoredQueue, req MoveRequest) error {
 	if req.DestinationARN == "" && call.Queues != nil {
 		return entry.OutsideQueues("needs a DestinationArn, because the messages may have come from any queue")
 	}
@@ -73,7 +72,7 @@ func (s *Service) checkMove(ctx context.Context, call *entry.Call, source *store
 }
 
 // openARN is like open for a parameter that holds an ARN.
-func (s *Service) openARN(ctx context.Context, call *entry.Call, op *entry.Operation, parameter, arn string) (*store.SQSQueue, error) {
+func (s *Service) openARN(ctx context.Context, call *entry.Call, op *entry.Operation, parameter, arn string) (*StoredQueue, error) {
 	name := nameInARN(arn)
 	switch {
 	case arn == "":
@@ -103,7 +102,7 @@ func (s *Service) CancelMove(ctx context.Context, call *entry.Call, handle strin
 			return 0, err
 		}
 		if err := s.manage(ctx, "cancel move task", func(ctx context.Context) (err error) {
-			moved, err = s.Store.SQSCancelTask(ctx, call.Tenant, id)
+			moved, err = s.database().SQSCancelTask(ctx, call.Tenant, id)
 			return err
 		}); err != nil {
 			return 0, err
@@ -121,9 +120,9 @@ func (s *Service) MoveTasks(ctx context.Context, call *entry.Call, sourceARN str
 	if err = cmp.Or(err, checkRange("MaxResults", maxResults, 1, maxListedTasks)); err != nil {
 		return nil, err
 	}
-	var stored []store.SQSTask
+	var stored []StoredTask
 	err = s.manage(ctx, "list move tasks", func(ctx context.Context) (err error) {
-		stored, err = s.Store.SQSTasks(ctx, source)
+		stored, err = s.database().SQSTasks(ctx, source)
 		return err
 	})
 	for _, t := range stored[:min(len(stored), valueOr(maxResults, 1))] {
@@ -145,9 +144,9 @@ func (s *Service) MoveTasks(ctx context.Context, call *entry.Call, sourceARN str
 // runTask does one step of any task that is due, or waits for one. After an error the step does not end, so the
 // task goes on when its messages are visible again.
 func (s *Service) runTask(ctx context.Context) (err error) {
-	var task *store.SQSTask
+	var task *StoredTask
 	if !s.Modes.PushMaintenance() && !s.Modes.PopMaintenance() {
-		if task, err = s.Store.SQSBeginStep(ctx); err != nil && !dbcall.Outage(err) {
+		if task, err = s.database().SQSBeginStep(ctx); err != nil && !dbcall.Outage(err) {
 			return err
 		}
 	}
@@ -165,13 +164,13 @@ func (s *Service) runTask(ctx context.Context) (err error) {
 }
 
 // step moves as many messages as the task's rate allows in a second.
-func (q *queue) step(ctx context.Context, task *store.SQSTask) error {
+func (q *queue) step(ctx context.Context, task *StoredTask) error {
 	began, more := time.Now(), task.Status == taskRunning
 	for left := valueOr(task.Rate, maxTaskRate); more && left > 0 && time.Since(began) < time.Second; {
-		var hidden store.SQSReceived
+		var hidden ReceiveResult
 		err := q.inSlot(ctx, limits.ClassMaint, "move", func(ctx context.Context) (err error) {
-			hidden, err = q.Store.SQSReceive(ctx, q.SQSQueue, store.SQSReceive{
-				Requests: []store.SQSRequest{{Count: 1}}, MaxMoves: min(left, maxMove), MoveBefore: &task.StartedAt,
+			hidden, err = q.database().SQSReceive(ctx, q.StoredQueue, ReceiveCall{
+				Requests: []Claim{{Count: 1}}, MaxMoves: min(left, maxMove), MoveBefore: &task.StartedAt,
 			})
 			return err
 		})
@@ -189,5 +188,5 @@ func (q *queue) step(ctx context.Context, task *store.SQSTask) error {
 	if task.Rate != nil {
 		pause = time.Second - time.Since(began)
 	}
-	return q.Store.SQSEndStep(ctx, task, more, pause)
+	return q.database().SQSEndStep(ctx, task, more, pause)
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/queenmq/queen/services/internal/envelope"
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (
@@ -29,11 +28,11 @@ const (
 // message is ready to be packed.
 type message struct {
 	segment.Frame
-	partition string          // empty for any of the fixed ones
-	key       uuid.UUID       // duplicates have the same
-	delay     *int            // nil for that of the queue
-	source    store.SQSHandle // of a message that is being moved
-	secret    bool            // that message is encrypted, and stays so in any queue
+	partition string    // empty for any of the fixed ones
+	key       uuid.UUID // duplicates have the same
+	delay     *int      // nil for that of the queue
+	source    Handle    // of a message that is being moved
+	secret    bool      // that message is encrypted, and stays so in any queue
 }
 
 func sizeOf(messages []message) (n int) {
@@ -43,7 +42,7 @@ func sizeOf(messages []message) (n int) {
 	return n
 }
 
-func sendFits(batch []*dbcall.Waiter[[]message, []store.SQSSent], next []message) bool {
+func sendFits(batch []*dbcall.Waiter[[]message, []SendResult], next []message) bool {
 	n := sizeOf(next)
 	for _, w := range batch {
 		n += sizeOf(w.In)
@@ -75,7 +74,7 @@ func (q *queue) place(requests ...[]message) []message {
 }
 
 // write packs placed messages and passes them to commit, which reports whether it has stored them.
-func (q *queue) write(ctx context.Context, messages []message, commit func(store.SQSSegments) (stored bool, err error)) error {
+func (q *queue) write(ctx context.Context, messages []message, commit func(Segments) (stored bool, err error)) error {
 	for exact := false; ; exact = true {
 		segments, err := q.pack(ctx, messages, exact)
 		if err != nil {
@@ -96,7 +95,7 @@ func (q *queue) write(ctx context.Context, messages []message, commit func(store
 }
 
 // pack builds one segment for each partition. exact is as for queues.Settings.Key.
-func (q *queue) pack(ctx context.Context, messages []message, exact bool) (out store.SQSSegments, _ error) {
+func (q *queue) pack(ctx context.Context, messages []message, exact bool) (out Segments, _ error) {
 	to := segment.Destination{Tenant: q.Tenant, Queue: q.Name, Key: q.Settings.Key(ctx, q.Tenant, q.Name, exact)}
 	// The database also asks for encryption if the messages come from a queue that encrypts.
 	if exact || slices.ContainsFunc(messages, func(m message) bool { return m.secret }) {
@@ -121,20 +120,20 @@ func (q *queue) pack(ctx context.Context, messages []message, exact bool) (out s
 }
 
 // storeMessages stores the messages of several sends in one transaction. The result of a duplicate is that of its original.
-func (q *queue) storeMessages(ctx context.Context, requests [][]message) ([][]store.SQSSent, error) {
+func (q *queue) storeMessages(ctx context.Context, requests [][]message) ([][]SendResult, error) {
 	all := slices.Concat(requests...)
-	byKey := make(map[uuid.UUID]store.SQSSent, len(all))
+	byKey := make(map[uuid.UUID]SendResult, len(all))
 	for _, m := range slices.Backward(all) {
-		byKey[m.key] = store.SQSSent{ID: m.MessageID}
+		byKey[m.key] = SendResult{ID: m.MessageID}
 	}
 	left := q.place(requests...)
 	for stored := false; !stored; {
-		if left = slices.DeleteFunc(left, func(m message) bool { return byKey[m.key] != store.SQSSent{ID: m.MessageID} }); len(left) == 0 {
+		if left = slices.DeleteFunc(left, func(m message) bool { return byKey[m.key] != SendResult{ID: m.MessageID} }); len(left) == 0 {
 			break
 		}
-		var known []store.SQSSent
-		err := q.write(ctx, left, func(segments store.SQSSegments) (_ bool, err error) {
-			known, stored, err = q.Store.SQSSend(ctx, q.SQSQueue, q.describe(segments, left))
+		var known []SendResult
+		err := q.write(ctx, left, func(segments Segments) (_ bool, err error) {
+			known, stored, err = q.database().SQSSend(ctx, q.StoredQueue, q.describe(segments, left))
 			return stored, err
 		})
 		if err != nil {
@@ -146,15 +145,15 @@ func (q *queue) storeMessages(ctx context.Context, requests [][]message) ([][]st
 	}
 	q.metrics.sent.Add(int64(len(left)))
 	q.metrics.duplicate.Add(int64(len(all) - len(left)))
-	results := make([]store.SQSSent, len(all))
+	results := make([]SendResult, len(all))
 	for i := range all {
 		results[i] = byKey[all[i].key]
 	}
 	return splitLike(requests, results), nil
 }
 
-func (q *queue) describe(segments store.SQSSegments, messages []message) store.SQSSend {
-	in := store.SQSSend{SQSSegments: segments}
+func (q *queue) describe(segments Segments, messages []message) SendCall {
+	in := SendCall{Segments: segments}
 	delayed := slices.ContainsFunc(messages, func(m message) bool { return m.delay != nil })
 	for i := range messages {
 		if m := &messages[i]; q.FIFO {

@@ -41,7 +41,7 @@ func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub strin
 		c.request.Ack.Old = s.Acks.Late.Known(c.lease())
 	}
 	out, err := c.commit(ctx)
-	for err == nil && (out.Code == store.StreamDuplicate || !out.Purged.Empty()) {
+	for err == nil && (out.Code == StreamDuplicate || !out.Purged.Empty()) {
 		if time.Until(c.until) <= 0 { // other writers keep storing ids of this cycle
 			return resp, limits.ErrOverloaded
 		}
@@ -73,7 +73,7 @@ func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub strin
 // were rolled back for its ack. No delivery follows for that message.
 func (c *cycle) keepFailed(ctx context.Context, req *CycleRequest, resp *wire.CycleResponse) error {
 	a := req.Ack
-	if a == nil || a.TransactionID == "" || a.OK && (resp.Code != store.StreamAckRejected || len(req.StateOps)+len(req.Sinks) == 0) {
+	if a == nil || a.TransactionID == "" || a.OK && (resp.Code != StreamAckRejected || len(req.StateOps)+len(req.Sinks) == 0) {
 		return nil
 	}
 	stored, err := c.Acks.KeepFailed(ctx, c.request.Tenant, []wire.AckItem{{
@@ -84,7 +84,7 @@ func (c *cycle) keepFailed(ctx context.Context, req *CycleRequest, resp *wire.Cy
 	case stored && resp.Success:
 		resp.Ack.DLQ = true
 	case stored:
-		resp.Code, resp.AckCode, resp.Error = store.StreamAckRejected, wire.CodeLeaseLost, settle.TextOvertaken
+		resp.Code, resp.AckCode, resp.Error = StreamAckRejected, wire.CodeLeaseLost, settle.TextOvertaken
 	}
 	return c.failure(err)
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/meters"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/telemetry"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -27,14 +26,14 @@ type metrics struct{ cycles, reads map[string]*telemetry.Counter }
 func newMetrics(meter metric.Meter) *metrics {
 	byOutcome := func(name, help string, own ...string) map[string]*telemetry.Counter {
 		counter, all := meters.NewAtomic(meter, name, help), map[string]*telemetry.Counter{}
-		for _, o := range append(own, outcomeOverloaded, outcomeFailed, store.StreamBadRequest, store.StreamNoPartition, store.StreamStateTooLarge) {
+		for _, o := range append(own, outcomeOverloaded, outcomeFailed, StreamBadRequest, StreamNoPartition, StreamStateTooLarge) {
 			all[o] = counter.With("outcome", o)
 		}
 		return all
 	}
 	return &metrics{
 		cycles: byOutcome("queen.streams.cycles", "Stream cycles by outcome; a rejected one is counted under its code.",
-			outcomeCommitted, store.StreamNoQuery, store.StreamAckRejected, store.StreamStateConflict),
+			outcomeCommitted, StreamNoQuery, StreamAckRejected, StreamStateConflict),
 		reads: byOutcome("queen.streams.state_reads", "Reads of stream state by outcome.", outcomeServed),
 	}
 }
@@ -53,11 +52,11 @@ func outcomeOf(err error) string {
 	case err == nil:
 		return ""
 	case errors.As(err, &malformed):
-		return store.StreamBadRequest
+		return StreamBadRequest
 	case errors.Is(err, ErrNotOwned):
-		return store.StreamNoPartition
+		return StreamNoPartition
 	case errors.Is(err, wire.ErrStateTooLarge):
-		return store.StreamStateTooLarge
+		return StreamStateTooLarge
 	case errors.Is(err, limits.ErrOverloaded), errors.As(err, &full):
 		return outcomeOverloaded
 	}

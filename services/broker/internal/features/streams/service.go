@@ -14,7 +14,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -68,9 +67,9 @@ func (s *Service) failure(err error) error {
 // nil.
 func (s *Service) rejection(code string) error {
 	switch {
-	case code == store.StreamStateTooLarge:
+	case code == StreamStateTooLarge:
 		return wire.ErrStateTooLarge
-	case code == store.StreamNoPartition && s.Config.Security.Tenancy():
+	case code == StreamNoPartition && s.Config.Security.Tenancy():
 		return ErrNotOwned
 	}
 	return nil
@@ -79,11 +78,11 @@ func (s *Service) rejection(code string) error {
 // Register creates, updates or resets a query. It returns a response along with ErrConflict and
 // ErrDenied. A reset deletes the state in as many transactions as its size requires.
 func (s *Service) Register(ctx context.Context, scope sqlcall.Scope, q wire.StreamQuery) (wire.StreamRegistered, error) {
-	var out store.StreamRegistered
+	var out Registered
 	var reset bool
 	for more := true; more; more = out.Pending {
 		err := s.call(ctx, limits.ClassMaint, func(ctx context.Context) (err error) {
-			out, err = s.Store.RegisterStreamQuery(ctx, scope, store.StreamQuery(q))
+			out, err = s.database().RegisterStreamQuery(ctx, scope, StoredQuery(q))
 			return err
 		})
 		if err != nil {
@@ -107,7 +106,7 @@ func (s *Service) Register(ctx context.Context, scope sqlcall.Scope, q wire.Stre
 func (s *Service) Delete(ctx context.Context, scope sqlcall.Scope, name string) (existed bool, err error) {
 	for pending := true; pending && err == nil; {
 		err = s.call(ctx, limits.ClassMaint, func(ctx context.Context) error {
-			deleted, more, err := s.Store.DeleteStreamQuery(ctx, scope, name)
+			deleted, more, err := s.database().DeleteStreamQuery(ctx, scope, name)
 			existed, pending = existed || deleted || more, more
 			return err
 		})
@@ -117,7 +116,7 @@ func (s *Service) Delete(ctx context.Context, scope sqlcall.Scope, name string) 
 
 // List returns the page of queries that follows the name after, with the size of their state.
 func (s *Service) List(ctx context.Context, scope sqlcall.Scope, after string, limit int) (json.RawMessage, error) {
-	return s.Store.StreamQueries(ctx, scope, after, limit)
+	return s.database().StreamQueries(ctx, scope, after, limit)
 }
 
 const (
@@ -144,7 +143,7 @@ func (s *Service) State(ctx context.Context, tenant uuid.UUID, req wire.StateRea
 // read reserves memory before each call. The database returns no more than that, and otherwise reports
 // how much is needed.
 func (s *Service) read(ctx context.Context, tenant uuid.UUID, req wire.StateRead, memory *limits.Reservation) ([]byte, error) {
-	read := store.StateRead{
+	read := StateRead{
 		QueryID: req.QueryID, PartitionID: req.PartitionID, Keys: req.Keys, KeyPrefix: req.KeyPrefix, RipeAt: req.RipeAt,
 		MaxBytes: firstReadBytes, RequirePartition: s.Config.Security.Tenancy(),
 	}
@@ -154,15 +153,15 @@ func (s *Service) read(ctx context.Context, tenant uuid.UUID, req wire.StateRead
 		if err := memory.Grow(waiting, readCopies*read.MaxBytes); err != nil {
 			return nil, err
 		}
-		var rows store.StateRows
+		var rows StateRows
 		err := s.call(ctx, limits.ClassPop, func(ctx context.Context) (err error) {
-			rows, err = s.Store.StreamState(ctx, tenant, read)
+			rows, err = s.database().StreamState(ctx, tenant, read)
 			return err
 		})
 		if err != nil {
 			return nil, err
 		}
-		if rows.Code != store.StreamStateTooLarge || rows.Bytes > wire.MaxStateBytes {
+		if rows.Code != StreamStateTooLarge || rows.Bytes > wire.MaxStateBytes {
 			return rows.JSON, s.rejection(rows.Code)
 		}
 		// Waiting reads hold nothing, so they cannot block each other.

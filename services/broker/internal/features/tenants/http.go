@@ -10,7 +10,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -47,7 +46,7 @@ func pathTenant(c *httpapi.Exchange) (uuid.UUID, error) {
 
 // tenantPage handles GET /api/v1/system/tenants.
 func (a *Routes) tenantPage(c *httpapi.Exchange, p *wire.Fields) (err error) {
-	f := store.TenantFilter{Limit: p.Limit("limit", httpapi.PageDefault, 1, httpapi.PageLimitMax), State: p.Word("state", States...)}
+	f := TenantFilter{Limit: p.Limit("limit", httpapi.PageDefault, 1, httpapi.PageLimitMax), State: p.Word("state", States...)}
 	if after := p.Text("after"); after != "" {
 		if f.After, err = uuid.Parse(after); err != nil {
 			p.Reject("after", httpapi.BadToken)

@@ -18,7 +18,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // keyTarget is the key in the audit log of the tenant that a call acts on. The key "tenant" names the caller's.
@@ -35,12 +34,12 @@ type Service struct {
 }
 
 // Page returns a page of tenants.
-func (s *Service) Page(ctx context.Context, call *entry.Call, f store.TenantFilter) (json.RawMessage, error) {
+func (s *Service) Page(ctx context.Context, call *entry.Call, f TenantFilter) (json.RawMessage, error) {
 	if err := call.Enter(entry.ReadTenants); err != nil {
 		return nil, err
 	}
 	return s.Gate.Slots.Read(ctx, "tenant list", entry.ErrProcedure, func(ctx context.Context) (json.RawMessage, error) {
-		return s.Store.TenantPage(ctx, f)
+		return s.database().TenantPage(ctx, f)
 	})
 }
 
@@ -54,7 +53,7 @@ func (s *Service) Get(ctx context.Context, call *entry.Call, tenant uuid.UUID) (
 
 func (s *Service) describe(ctx context.Context, tenant uuid.UUID) (json.RawMessage, error) {
 	return s.Gate.Slots.Read(ctx, "tenant lookup", entry.ErrProcedure, func(ctx context.Context) (json.RawMessage, error) {
-		return s.Store.DescribeTenant(ctx, tenant)
+		return s.database().DescribeTenant(ctx, tenant)
 	})
 }
 
@@ -106,8 +105,8 @@ func (s *Service) Suspend(ctx context.Context, call *entry.Call, tenant uuid.UUI
 	if err := enter(call, entry.SuspendTenant, tenant); err != nil {
 		return nil, err
 	}
-	switch err := s.Store.SuspendTenant(ctx, tenant); {
-	case errors.Is(err, store.ErrTenantInSplit):
+	switch err := s.database().SuspendTenant(ctx, tenant); {
+	case errors.Is(err, ErrTenantInSplit):
 		return nil, conflicts["split"]
 	case err != nil:
 		return nil, dbcall.Failed("suspend", err)
@@ -154,7 +153,7 @@ func (s *Service) Resume(ctx context.Context, call *entry.Call, tenant uuid.UUID
 		return nil, err
 	}
 	call.Note(slog.Bool(keyForce, force))
-	obstacle, err := s.Store.ResumeTenant(ctx, tenant, force)
+	obstacle, err := s.database().ResumeTenant(ctx, tenant, force)
 	if err != nil {
 		return nil, dbcall.Failed("resume", err)
 	}
@@ -177,7 +176,7 @@ func (s *Service) Erase(ctx context.Context, call *entry.Call, tenant uuid.UUID)
 	if err := enter(call, entry.EraseTenant, tenant); err != nil {
 		return nil, false, err
 	}
-	switch outcome, err := s.Store.EraseTenant(ctx, tenant); {
+	switch outcome, err := s.database().EraseTenant(ctx, tenant); {
 	case err != nil:
 		return nil, false, dbcall.Failed("erase", err)
 	case outcome == "begun":
@@ -204,7 +203,7 @@ func (s *Service) eraseSome(ctx context.Context, tenant uuid.UUID) {
 	}
 	defer s.slots.Release(1)
 	for total, began := int64(0), time.Now(); total < requestRows && time.Since(began) < requestTime; {
-		rows, err := s.Store.ErasureStep(ctx, tenant, stepRows)
+		rows, err := s.database().ErasureStep(ctx, tenant, stepRows)
 		if err != nil && !errors.Is(err, sqlcall.ErrLocked) {
 			s.Logger.WarnContext(ctx, "erasure step failed", slog.String(logging.KeyTenant, tenant.String()), logging.Err(err))
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -59,7 +58,7 @@ const procedurePrefix = "QTIMER"
 
 // rejectionOf converts an error of the store to an API error.
 func rejectionOf(err error) *wire.RejectionError {
-	var rejected *store.TimersRequestError
+	var rejected *RequestError
 	r := failure(err)
 	if errors.As(err, &rejected) {
 		r = rejectedFor(rejected)
@@ -68,7 +67,7 @@ func rejectionOf(err error) *wire.RejectionError {
 	return r
 }
 
-func rejectedFor(r *store.TimersRequestError) *wire.RejectionError {
+func rejectedFor(r *RequestError) *wire.RejectionError {
 	if strings.HasPrefix(r.Text, procedurePrefix) {
 		return &wire.RejectionError{Code: entry.CodeTimersBadRequest, Reason: r.Text, Detail: r.Hint}
 	}

@@ -16,17 +16,16 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Build returns the Service and adds the routes of timers and schedules.
 func Build(c *core.Core, api *httpapi.API) *Service {
 	s := New(Deps{
-		Store: c.KeysStore, Edge: NewEdge(c.Config.Timers, c.Quotas, produce.NewIDs()), Settings: c.Settings, Quota: c.Quotas,
+		Store: Database{c.KeysDB.DB}, Edge: NewEdge(c.Config.Timers, c.Quotas, produce.NewIDs()), Settings: c.Settings, Quota: c.Quotas,
 		Announcer: c.Announcer, Meter: c.Meter("timers"),
 	})
-	(&Routes{API: api, Timers: s, Schedules: &Schedules{c}, Store: c.Store}).Register()
+	(&Routes{API: api, Timers: s, Schedules: &Schedules{c}, Store: Database{c.DB.DB}}).Register()
 	return s
 }
 
@@ -35,7 +34,7 @@ type Routes struct {
 	*httpapi.API
 	Timers    Timers
 	Schedules *Schedules
-	Store     *store.Store // for the lists across queues
+	Store     Database // for the lists across queues
 }
 
 // Timers stores messages for later delivery. Its errors are *wire.RejectionError.

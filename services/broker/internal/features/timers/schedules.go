@@ -16,7 +16,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/internal/cron"
 	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -48,13 +47,13 @@ func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queu
 		return nil, err
 	}
 	put, err := s.write(ctx, tenant, w, overQuota == nil)
-	if put.Status != store.ScheduleCreated && (err == nil || !sqlcall.Ambiguous(err)) {
+	if put.Status != ScheduleCreated && (err == nil || !sqlcall.Ambiguous(err)) {
 		charge.Refund()
 	}
 	switch {
 	case err != nil:
 		return nil, err
-	case put.Status == store.ScheduleAbsent:
+	case put.Status == ScheduleAbsent:
 		return nil, overQuota
 	}
 	return withPayload(put.View, in.Payload), nil
@@ -62,7 +61,7 @@ func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queu
 
 // validated is a schedule with its parsed timing. Both fields are nil for an interval.
 type validated struct {
-	store.Schedule
+	ScheduleRecord
 	expression *cron.Expression
 	zone       *time.Location
 }
@@ -71,7 +70,7 @@ func (s *Schedules) validate(in ScheduleRequest) (v validated, err error) {
 	if limit := min(s.Config.Timers.MaxPayloadBytes, produce.MaxStagedBytes); len(in.Payload) > limit {
 		return v, &wire.RejectionError{Code: wire.CodePayloadTooLarge, Detail: fmt.Sprintf("the payload has %d bytes; %d are allowed", len(in.Payload), limit)}
 	}
-	v.Schedule = store.Schedule{Partition: in.Partition, EveryMs: int64(in.EveryMs), Paused: in.Paused, Payload: in.Payload, Headers: in.Headers}
+	v.ScheduleRecord = ScheduleRecord{Partition: in.Partition, EveryMs: int64(in.EveryMs), Paused: in.Paused, Payload: in.Payload, Headers: in.Headers}
 	if in.Cron == "" {
 		return v, nil
 	}
@@ -91,21 +90,21 @@ func badMember(name string, err error) error {
 
 // write stores a schedule. It tries again if the database knows better whether the queue encrypts, or
 // what time it is.
-func (s *Schedules) write(ctx context.Context, tenant uuid.UUID, v validated, create bool) (store.SchedulePut, error) {
+func (s *Schedules) write(ctx context.Context, tenant uuid.UUID, v validated, create bool) (SchedulePut, error) {
 	from, exact := time.Now().Add(-clockMargin), false
 	for {
-		row := v.Schedule
+		row := v.ScheduleRecord
 		if key := s.Settings.Key(ctx, tenant, row.Queue, exact); key != nil {
 			row.Payload, row.Sealed = key.Seal(nil, row.Payload), true
 		}
 		if v.expression != nil {
 			row.From, row.Next = from, v.expression.Next(from, v.zone)
 		}
-		put, err := s.KeysStore.PutSchedule(ctx, tenant, row, create)
+		put, err := s.database().PutSchedule(ctx, tenant, row, create)
 		switch {
 		case sqlcall.MustEncrypt(err) && !exact:
 			exact = true
-		case err == nil && put.Status == store.ScheduleStale:
+		case err == nil && put.Status == ScheduleStale:
 			from = put.Now
 		default:
 			return put, err
@@ -115,7 +114,7 @@ func (s *Schedules) write(ctx context.Context, tenant uuid.UUID, v validated, cr
 
 // Get returns a schedule with its payload in the clear, or nil if there is none.
 func (s *Schedules) Get(ctx context.Context, tenant uuid.UUID, queue, key string) (json.RawMessage, error) {
-	stored, err := s.KeysStore.GetSchedule(ctx, tenant, queue, key)
+	stored, err := s.database().GetSchedule(ctx, tenant, queue, key)
 	if err != nil || stored.View == nil {
 		return nil, err
 	}
@@ -129,7 +128,7 @@ func (s *Schedules) Get(ctx context.Context, tenant uuid.UUID, queue, key string
 
 // Delete deletes a schedule and reports whether it existed. Switches and quotas do not apply.
 func (s *Schedules) Delete(ctx context.Context, tenant uuid.UUID, queue, key string) (bool, error) {
-	return s.KeysStore.DeleteSchedule(ctx, tenant, queue, key)
+	return s.database().DeleteSchedule(ctx, tenant, queue, key)
 }
 
 // withPayload adds the member "payload" to a JSON object that has other members.

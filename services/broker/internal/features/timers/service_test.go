@@ -21,6 +21,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
@@ -58,7 +59,7 @@ type bundle struct {
 	*timers.Service
 	t      *testing.T
 	db     *pgdb.DB
-	store  *store.Store
+	store  *calls.All
 	keeper *limits.Quotas
 	hints  hintsSeen
 }
@@ -66,7 +67,7 @@ type bundle struct {
 func setup(t *testing.T) *bundle {
 	t.Helper()
 	b := &bundle{t: t, db: pgtest.New(t)}
-	b.store = store.New(b.db)
+	b.store = calls.New(b.db)
 	b.keeper = brokertest.Quotas(limits.QuotaConfig{}, b.store, logtest.New(t))
 	b.Service = b.over(b.store)
 	return b
@@ -333,7 +334,7 @@ func TestFailuresHaveTheirCodes(t *testing.T) {
 		{state("58030"), "timers_unavailable", "said 58030"},
 		{state("42883"), "timers_misconfigured", ""},
 		{state("XX000"), "timers_error", ""},
-		{&store.TimersRequestError{Text: "invalid base64 end sequence"}, "timers_bad_request", "timers_payload_not_base64"},
+		{&timers.RequestError{Text: "invalid base64 end sequence"}, "timers_bad_request", "timers_payload_not_base64"},
 	} {
 		s := b.over(&broken{err: c.err})
 		want := []any{c.code, c.reason}

@@ -12,6 +12,7 @@ import (
 	jsonv2 "github.com/go-json-experiment/json"
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/store"
@@ -66,23 +67,23 @@ func (a *Admin) Put(ctx context.Context, call *entry.Call, queue, group string, 
 		return PutResult{}, err
 	}
 	var put PutResult
-	status := store.WebhookStale
+	status := WebhookStale
 	// A write is repeated only after another one has succeeded.
-	for status == store.WebhookStale {
+	for status == WebhookStale {
 		if put, status, err = a.tryPut(ctx, key, r); err != nil {
 			return PutResult{}, err
 		}
 	}
-	if status == store.WebhookNeedsStart {
+	if status == WebhookNeedsStart {
 		return PutResult{}, errNoStart
 	}
-	if status == store.WebhookOverLimit {
+	if status == WebhookOverLimit {
 		return PutResult{}, &entry.Error{
 			Kind: entry.KindForbidden, Code: "webhook_limit",
 			Text: fmt.Sprintf("the tenant has reached its limit of webhooks: QUEEN_WEBHOOK_MAX_PER_TENANT is %d", a.deps.Config.Webhooks.MaxPerTenant),
 		}
 	}
-	if status != store.WebhookUnchanged {
+	if status != WebhookUnchanged {
 		a.changed(ctx)
 		if put.newURL {
 			put.Warning = a.endWaits(ctx, key)
@@ -97,10 +98,10 @@ func (a *Admin) Put(ctx context.Context, call *entry.Call, queue, group string, 
 
 // endWaits retries at once what has failed at the former URL. It follows changed, or a broker could use that URL again.
 // It returns a warning instead of an error, because the client must get its secret.
-func (a *Admin) endWaits(ctx context.Context, key store.WebhookKey) (warning string) {
+func (a *Admin) endWaits(ctx context.Context, key Key) (warning string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), entry.ReadTimeout)
 	defer cancel()
-	if err := a.deps.Admin.EndWaits(ctx, store.Scope{Tenant: key.Tenant, Queue: key.Queue, Group: key.Group}); err != nil {
+	if err := a.deps.Admin.EndWaits(ctx, admin.TenantScope{Tenant: key.Tenant, Queue: key.Queue, Group: key.Group}); err != nil {
 		a.deps.Logger.WarnContext(ctx, "the retry delays of a webhook with a new URL were not ended", slog.String(logging.KeyTenant, key.Tenant.String()),
 			slog.String(logging.KeyQueue, key.Queue), slog.String(logging.KeyGroup, key.Group), logging.Err(err))
 		return "partitions may still wait for their retries; resume the group with waiting:true"
@@ -122,10 +123,10 @@ func (a *Admin) checkPut(group string, r *PutRequest) error {
 }
 
 // tryPut merges a request with the stored webhook, and writes the result unless that webhook has changed meanwhile.
-func (a *Admin) tryPut(ctx context.Context, key store.WebhookKey, r *PutRequest) (put PutResult, status store.WebhookPutStatus, err error) {
+func (a *Admin) tryPut(ctx context.Context, key Key, r *PutRequest) (put PutResult, status PutStatus, err error) {
 	// Both statements share a slot, because each wait between them makes a conflict more likely.
 	put.Webhook, err = a.deps.Gate.Slots.Run(ctx, "webhook write", entry.ErrProcedure, func(ctx context.Context) (view json.RawMessage, err error) {
-		stored, err := a.deps.Store.WebhookDefinition(ctx, key)
+		stored, err := a.deps.database().WebhookDefinition(ctx, key)
 		if err != nil {
 			return nil, err
 		}
@@ -133,10 +134,10 @@ func (a *Admin) tryPut(ctx context.Context, key store.WebhookKey, r *PutRequest)
 		if err != nil {
 			return nil, err
 		}
-		write.WebhookKey, put.Secret, put.Created = key, secret, stored == nil
+		write.Key, put.Secret, put.Created = key, secret, stored == nil
 		var former Settings
 		put.newURL = stored != nil && jsonv2.Unmarshal(stored.Settings, &former) == nil && former.URL != r.settings.URL
-		status, view, err = a.deps.Store.PutWebhook(ctx, write, a.deps.Config.Webhooks.MaxPerTenant)
+		status, view, err = a.deps.database().PutWebhook(ctx, write, a.deps.Config.Webhooks.MaxPerTenant)
 		return view, err
 	})
 	return put, status, err
@@ -151,9 +152,9 @@ func (a *Admin) Get(ctx context.Context, call *entry.Call, queue, group string) 
 	return a.view(ctx, key, seesAll(call))
 }
 
-func (a *Admin) view(ctx context.Context, key store.WebhookKey, all bool) (json.RawMessage, error) {
+func (a *Admin) view(ctx context.Context, key Key, all bool) (json.RawMessage, error) {
 	view, err := a.deps.Gate.Slots.Read(ctx, "webhook read", entry.ErrProcedure, func(ctx context.Context) (json.RawMessage, error) {
-		return a.deps.Store.GetWebhook(ctx, key, all)
+		return a.deps.database().GetWebhook(ctx, key, all)
 	})
 	if err == nil && view == nil {
 		return nil, errNoWebhook
@@ -167,7 +168,7 @@ func (a *Admin) List(ctx context.Context, call *entry.Call, queue string, page s
 		return nil, err
 	}
 	return a.deps.Gate.Slots.Read(ctx, "webhook list", entry.ErrProcedure, func(ctx context.Context) (json.RawMessage, error) {
-		return a.deps.Store.ListWebhooks(ctx, call.Scope(), queue, page, seesAll(call))
+		return a.deps.database().ListWebhooks(ctx, call.Scope(), queue, page, seesAll(call))
 	})
 }
 
@@ -181,7 +182,7 @@ func (a *Admin) Delete(ctx context.Context, call *entry.Call, queue, group strin
 		return false, err
 	}
 	_, err = a.deps.Gate.Slots.Run(ctx, "webhook delete", entry.ErrProcedure, func(ctx context.Context) (_ json.RawMessage, err error) {
-		existed, err = a.deps.Store.FindWebhookForDelete(ctx, key)
+		existed, err = a.deps.database().FindWebhookForDelete(ctx, key)
 		return nil, err
 	})
 	if err == nil && existed {
@@ -191,13 +192,13 @@ func (a *Admin) Delete(ctx context.Context, call *entry.Call, queue, group strin
 }
 
 // enterWebhook applies the entry rules, and returns the key within the caller's tenant.
-func enterWebhook(call *entry.Call, op *entry.Operation, queue, group string) (store.WebhookKey, error) {
+func enterWebhook(call *entry.Call, op *entry.Operation, queue, group string) (Key, error) {
 	if err := cmp.Or(call.Enter(op), entry.CheckNames(queue, "", group)); err != nil {
-		return store.WebhookKey{}, err
+		return Key{}, err
 	}
 	if queue == "" || group == "" {
-		return store.WebhookKey{}, entry.Invalid("a webhook needs the names of a queue and a consumer group")
+		return Key{}, entry.Invalid("a webhook needs the names of a queue and a consumer group")
 	}
 	call.Note(slog.String(logging.KeyQueue, queue), slog.String(logging.KeyGroup, group))
-	return store.WebhookKey{Tenant: call.Tenant, Queue: queue, Group: group}, nil
+	return Key{Tenant: call.Tenant, Queue: queue, Group: group}, nil
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // directory has the names of all webhooks at one time. It is never modified.
@@ -29,7 +28,7 @@ type tenantName struct {
 	name   string
 }
 
-func newDirectory(version int64, all []store.WebhookKey) *directory {
+func newDirectory(version int64, all []Key) *directory {
 	d := &directory{version: version, groups: map[tenantName][]string{}, queues: map[tenantName][]string{}}
 	for _, k := range all {
 		queue, group := tenantName{k.Tenant, k.Queue}, tenantName{k.Tenant, k.Group}
@@ -75,7 +74,7 @@ func (s *Service) checkPop(ctx context.Context, req *deliver.Request) error {
 		return err
 	}
 	defer release()
-	match, err := s.deps.Store.LabelsMatchAny(ctx, req.Tenant, queues, req.Query.Namespace, req.Query.Task)
+	match, err := s.deps.database().LabelsMatchAny(ctx, req.Tenant, queues, req.Query.Namespace, req.Query.Task)
 	if match {
 		return ErrWebhookGroup
 	}

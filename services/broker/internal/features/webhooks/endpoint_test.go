@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // secretOfZeros is 24 zero bytes.
@@ -15,7 +13,7 @@ const secretOfZeros = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
 
 func storedEndpoint(t *testing.T, url string, hidden secrets, secretAge time.Duration) *endpoint {
 	t.Helper()
-	w := &store.Webhook{WebhookKey: store.WebhookKey{Queue: "orders/é"}, SecretAgeMs: secretAge.Milliseconds()}
+	w := &Webhook{Key: Key{Queue: "orders/é"}, SecretAgeMs: secretAge.Milliseconds()}
 	var err error
 	w.Settings, err = json.Marshal(Settings{URL: url, TimeoutMs: 900_000, Concurrency: 16, RetryMaxDelay: 3_600_000})
 	require.NoError(t, err)

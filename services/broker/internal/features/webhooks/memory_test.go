@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // fill takes messages of one size until there is no room, as a webhook does whose endpoint hangs.
@@ -84,7 +83,7 @@ func TestOldestRunnersOfTheLargestTenantMakeRoom(t *testing.T) {
 	small, large := uuid.New(), uuid.New()
 	var all []resident
 	for i, tenant := range []uuid.UUID{small, small, large, large, large, large, large} {
-		key := store.WebhookKey{Tenant: tenant, Group: strconv.Itoa(i)}
+		key := Key{Tenant: tenant, Group: strconv.Itoa(i)}
 		all = append(all, resident{runner: &runner{key: key, started: time.Unix(int64(i), 0)}, bytes: runnerBytes})
 	}
 	for limit, want := range map[int64][]string{7 * runnerBytes: nil, 7*runnerBytes - 1: {"2"}, 4 * runnerBytes: {"2", "3", "4"}, 3 * runnerBytes: {"0", "2", "3", "4"}} {

@@ -8,7 +8,6 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/services/internal/meters"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/telemetry"
 )
 
@@ -54,7 +53,7 @@ func (m *metrics) attempted(ctx context.Context, res *result) {
 }
 
 // totals sums up the runners. The failing ones are sorted, so that a limited list names the same ones each time.
-func (s *Service) totals() (runners, inFlight int64, failing []store.WebhookKey) {
+func (s *Service) totals() (runners, inFlight int64, failing []Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range s.runners {
@@ -65,7 +64,7 @@ func (s *Service) totals() (runners, inFlight int64, failing []store.WebhookKey)
 			}
 		}
 	}
-	slices.SortFunc(failing, func(a, b store.WebhookKey) int {
+	slices.SortFunc(failing, func(a, b Key) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Group, b.Group), slices.Compare(a.Tenant[:], b.Tenant[:]))
 	})
 	return runners, inFlight, failing

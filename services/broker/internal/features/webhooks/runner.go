@@ -11,7 +11,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/internal/logging"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
@@ -21,7 +20,7 @@ const checkEvery = 250 * time.Millisecond
 // runner delivers the messages of one webhook.
 type runner struct {
 	*Deps
-	key     store.WebhookKey
+	key     Key
 	caller  *entry.Caller
 	metrics *metrics
 	log     *slog.Logger
@@ -62,9 +61,9 @@ type runner struct {
 }
 
 // newRunner continues from the last report of the webhook's previous broker.
-func newRunner(s *Service, w *store.AssignedWebhook) *runner {
+func newRunner(s *Service, w *AssignedWebhook) *runner {
 	r := &runner{
-		Deps: &s.deps, key: w.WebhookKey, caller: &entry.Caller{Subject: "webhook", Roles: entry.ReadWrite, Tenant: w.Tenant}, metrics: s.metrics,
+		Deps: &s.deps, key: w.Key, caller: &entry.Caller{Subject: "webhook", Roles: entry.ReadWrite, Tenant: w.Tenant}, metrics: s.metrics,
 		log: s.deps.Logger.With(
 			slog.String(logging.KeyTenant, w.Tenant.String()), slog.String(logging.KeyQueue, w.Queue), slog.String(logging.KeyGroup, w.Group)),
 		lastAckTimeout: s.stopReserve() / 2, wake: make(chan struct{}, 1), results: make(chan func(), 64), batches: map[string]*batch{},
@@ -78,7 +77,7 @@ func newRunner(s *Service, w *store.AssignedWebhook) *runner {
 }
 
 // configure applies a revision to the requests that have not begun.
-func (r *runner) configure(ctx context.Context, w *store.Webhook) {
+func (r *runner) configure(ctx context.Context, w *Webhook) {
 	e, err := newEndpoint(w, r.Keys)
 	if err != nil {
 		r.log.ErrorContext(ctx, "the webhook cannot be read, and delivers nothing until a PUT replaces its secret and headers", logging.Err(err))

@@ -14,7 +14,6 @@ import (
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
@@ -124,12 +123,12 @@ func (s *Service) sync(ctx context.Context, takes bool) {
 	if s.lease == nil || s.lease.ended() {
 		s.lease = newBrokerLease()
 	}
-	in := store.WebhookSync{Lease: s.lease.id, NewLease: !s.lease.confirmed, Broker: s.deps.Config.Server.ServerID, Takes: takes, Version: s.directory.Load().version}
+	in := SyncCall{Lease: s.lease.id, NewLease: !s.lease.confirmed, Broker: s.deps.Config.Server.ServerID, Takes: takes, Version: s.directory.Load().version}
 	in.Running, in.Reports = s.reports()
 	began := time.Now()
 	limited, cancel := context.WithTimeoutCause(ctx, syncTimeout, pgdb.ErrAbandoned)
 	defer cancel()
-	out, err := s.deps.Store.SyncWebhooks(limited, &in)
+	out, err := s.deps.database().SyncWebhooks(limited, &in)
 	if err != nil && !s.failing && ctx.Err() == nil && len(in.Running) > 0 {
 		s.deps.Logger.WarnContext(ctx, "the lease on webhooks was not renewed, and their requests will be cancelled if that goes on", logging.Err(err))
 	}
@@ -158,7 +157,7 @@ func (s *Service) Changed(ctx context.Context) {
 	defer cancel()
 	// Before the first webhook, brokers have no leases that could show what they have read.
 	first := len(s.directory.Load().groups) == 0
-	changed, _, err := s.deps.Store.WebhooksSynced(ctx)
+	changed, _, err := s.deps.database().WebhooksSynced(ctx)
 	readHere := s.poll.Next()
 	s.deps.Announcer.FlagsChanged()
 	if first || err != nil {
@@ -170,7 +169,7 @@ func (s *Service) Changed(ctx context.Context) {
 	case <-readHere:
 	}
 	for pause := syncPause; ; pause += pause / 2 {
-		if _, synced, err := s.deps.Store.WebhooksSynced(ctx); err == nil && !synced.Before(changed) {
+		if _, synced, err := s.deps.database().WebhooksSynced(ctx); err == nil && !synced.Before(changed) {
 			return
 		}
 		select {

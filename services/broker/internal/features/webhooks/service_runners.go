@@ -7,12 +7,10 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 // reports returns the revisions that are running, and what the database does not know yet about the runners.
-func (s *Service) reports() (running []uuid.UUID, reports []store.WebhookReport) {
+func (s *Service) reports() (running []uuid.UUID, reports []Report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, r := range s.runners {
@@ -29,7 +27,7 @@ func (s *Service) reports() (running []uuid.UUID, reports []store.WebhookReport)
 
 // assign starts, changes and stops runners as the database has decided. A runner stays in s.runners until it
 // has stopped, so a webhook never has two.
-func (s *Service) assign(ctx context.Context, a *store.WebhookAssignment, takes bool) {
+func (s *Service) assign(ctx context.Context, a *Assignment, takes bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range a.Reported {
@@ -62,7 +60,7 @@ func (s *Service) assign(ctx context.Context, a *store.WebhookAssignment, takes 
 	s.limitMemory()
 }
 
-func (s *Service) start(ctx context.Context, w *store.AssignedWebhook) {
+func (s *Service) start(ctx context.Context, w *AssignedWebhook) {
 	r, leaseEnded := newRunner(s, w), s.lease.done
 	ctx, r.cancel = context.WithCancel(ctx)
 	r.configure(ctx, &w.Webhook)

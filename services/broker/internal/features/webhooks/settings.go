@@ -18,7 +18,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/internal/envelope"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -180,7 +179,7 @@ type endpoint struct {
 	dials chan struct{} // has an element for each connection that is being opened
 }
 
-func newEndpoint(w *store.Webhook, keys *envelope.Keyring) (*endpoint, error) {
+func newEndpoint(w *Webhook, keys *envelope.Keyring) (*endpoint, error) {
 	e := &endpoint{}
 	if err := json.Unmarshal(w.Settings, &e.Settings); err != nil {
 		return nil, fmt.Errorf("read the settings of the webhook: %w", err)

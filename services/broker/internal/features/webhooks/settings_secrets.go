@@ -11,7 +11,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/internal/envelope"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -51,7 +50,7 @@ func readSecret(f *wire.Fields) string {
 
 // merge returns what to store in place of a webhook, which is nil if there is none. secret is empty
 // unless the request sets it.
-func (r *PutRequest) merge(stored *store.Webhook, keys *envelope.Keyring) (write store.WebhookWrite, secret string, err error) {
+func (r *PutRequest) merge(stored *Webhook, keys *envelope.Keyring) (write Write, secret string, err error) {
 	var old secrets
 	if secret = r.secret; stored != nil {
 		write.Replaces = &stored.Revision

@@ -9,7 +9,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/envelope"
-	"github.com/queenmq/queen/services/internal/store"
 )
 
 const recentErrors = 10
@@ -96,7 +95,7 @@ func (s *status) size() int {
 }
 
 // report returns the progress unless the database has it already. key may be nil.
-func (s *status) report(id uuid.UUID, key *envelope.Key) (r store.WebhookReport, changed bool) {
+func (s *status) report(id uuid.UUID, key *envelope.Key) (r Report, changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.sent = s.changes; s.sent == s.saved {
@@ -112,7 +111,7 @@ func (s *status) report(id uuid.UUID, key *envelope.Key) (r store.WebhookReport,
 	}
 	doc, _ := json.Marshal(p) // it has no value that JSON lacks
 	s.reportBytes = len(doc)
-	return store.WebhookReport{ID: id, Status: doc, WaitMs: max(time.Until(p.nextRequest).Milliseconds()+1, 0), Stopped: p.stopped}, true
+	return Report{ID: id, Status: doc, WaitMs: max(time.Until(p.nextRequest).Milliseconds()+1, 0), Stopped: p.stopped}, true
 }
 
 // stored records that the database has the last report, and returns whether that was the final one.

@@ -9,7 +9,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -63,13 +62,13 @@ func (a *Admin) Test(ctx context.Context, call *entry.Call, queue, group string)
 	return out, nil
 }
 
-func (a *Admin) endpointToTest(ctx context.Context, key store.WebhookKey) (*endpoint, error) {
+func (a *Admin) endpointToTest(ctx context.Context, key Key) (*endpoint, error) {
 	if !a.Enabled() {
 		return nil, ErrDisabled
 	}
-	var stored *store.Webhook
+	var stored *Webhook
 	_, err := a.deps.Gate.Slots.Read(ctx, "webhook read", entry.ErrProcedure, func(ctx context.Context) (_ json.RawMessage, err error) {
-		stored, err = a.deps.Store.WebhookDefinition(ctx, key)
+		stored, err = a.deps.database().WebhookDefinition(ctx, key)
 		return nil, err
 	})
 	switch {

@@ -1,4 +1,4 @@
-package store
+package streams
 
 import (
 	"context"
@@ -7,8 +7,14 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
+
+// Database calls the procedures for stream queries.
+type Database struct{ DB *pgdb.DB }
+
+func (s *Service) database() Database { return Database{s.DB.DB} }
 
 // Codes of a rejected stream cycle or state read.
 const (
@@ -22,8 +28,8 @@ const (
 	StreamDuplicate = "duplicate"
 )
 
-// StreamQuery is the registration of a stream query.
-type StreamQuery struct {
+// StoredQuery is the registration of a stream query.
+type StoredQuery struct {
 	Name        string `json:"name"`
 	SourceQueue string `json:"source_queue"`
 	SinkQueue   string `json:"sink_queue"`
@@ -31,8 +37,8 @@ type StreamQuery struct {
 	Reset       bool   `json:"reset"` // delete the state if the stored hash differs
 }
 
-// StreamRegistered is the result of a registration.
-type StreamRegistered struct {
+// Registered is the result of a registration.
+type Registered struct {
 	Success bool      `json:"success"`
 	QueryID uuid.UUID `json:"query_id"`
 	Fresh   bool      `json:"fresh"`
@@ -43,24 +49,24 @@ type StreamRegistered struct {
 }
 
 // RegisterStreamQuery creates, updates or resets a query (streams_register_query_v1).
-func (s *Store) RegisterStreamQuery(ctx context.Context, scope sqlcall.Scope, q StreamQuery) (out StreamRegistered, err error) {
-	err = sqlcall.Within(s.db, scope).Confirmed().Row(ctx, "register a stream query",
-		`SELECT queen.streams_register_query_v1($1, $2) -> 0 -> 'result'`, []any{[]StreamQuery{q}, scope.Tenant}, &out)
+func (d Database) RegisterStreamQuery(ctx context.Context, scope sqlcall.Scope, q StoredQuery) (out Registered, err error) {
+	err = sqlcall.Within(d.DB, scope).Confirmed().Row(ctx, "register a stream query",
+		`SELECT queen.streams_register_query_v1($1, $2) -> 0 -> 'result'`, []any{[]StoredQuery{q}, scope.Tenant}, &out)
 	return out, err
 }
 
 // DeleteStreamQuery deletes a query with its state (streams_delete_query_v1). If pending is true, it
 // has deleted only a part of the state and must be called again.
-func (s *Store) DeleteStreamQuery(ctx context.Context, scope sqlcall.Scope, name string) (deleted, pending bool, err error) {
-	err = sqlcall.Within(s.db, scope).Confirmed().Row(ctx, "delete a stream query",
+func (d Database) DeleteStreamQuery(ctx context.Context, scope sqlcall.Scope, name string) (deleted, pending bool, err error) {
+	err = sqlcall.Within(d.DB, scope).Confirmed().Row(ctx, "delete a stream query",
 		`SELECT (r -> 'deleted')::boolean, (r -> 'pending')::boolean FROM queen.streams_delete_query_v1($1, $2) AS r`,
 		[]any{name, scope.Tenant}, &deleted, &pending)
 	return deleted, pending, err
 }
 
 // StreamQueries returns the page of queries that follows the name after (streams_list_queries_v1).
-func (s *Store) StreamQueries(ctx context.Context, scope sqlcall.Scope, after string, limit int) (json.RawMessage, error) {
-	return sqlcall.Within(s.db, scope).JSON(ctx, "list stream queries", `SELECT queen.streams_list_queries_v1($1, $2, $3)`, after, limit, scope.Tenant)
+func (d Database) StreamQueries(ctx context.Context, scope sqlcall.Scope, after string, limit int) (json.RawMessage, error) {
+	return sqlcall.Within(d.DB, scope).JSON(ctx, "list stream queries", `SELECT queen.streams_list_queries_v1($1, $2, $3)`, after, limit, scope.Tenant)
 }
 
 // StateRead selects state rows of one query and partition. An empty filter passes every row.
@@ -84,13 +90,13 @@ type StateRows struct {
 }
 
 // StreamState reads state rows (streams_state_get_v1).
-func (s *Store) StreamState(ctx context.Context, tenant uuid.UUID, read StateRead) (StateRows, error) {
+func (d Database) StreamState(ctx context.Context, tenant uuid.UUID, read StateRead) (StateRows, error) {
 	body, err := json.Marshal([]StateRead{read})
 	if err != nil {
 		return StateRows{}, fmt.Errorf("read stream state: write the request: %w", err)
 	}
 	var out StateRows
-	err = sqlcall.For(s.db, tenant).Row(ctx, "read stream state",
+	err = sqlcall.For(d.DB, tenant).Row(ctx, "read stream state",
 		`SELECT r, COALESCE(r ->> 'code', ''), COALESCE((r -> 'bytes')::bigint, 0)
 		 FROM (SELECT queen.streams_state_get_v1($1, $2) -> 0 -> 'result' AS r OFFSET 0) AS one`,
 		[]any{body, tenant}, (*[]byte)(&out.JSON), &out.Code, &out.Bytes)

@@ -1,4 +1,4 @@
-package store
+package reports
 
 import (
 	"context"
@@ -6,12 +6,13 @@ import (
 	"fmt"
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 // PrometheusMetrics holds the database values that a broker scrape reports.
 type PrometheusMetrics struct {
 	// Cluster holds the lifetime totals of the installation. Its process gauges are not set.
-	Cluster     WorkerMetrics
+	Cluster     store.WorkerMetrics
 	Rates       []QueueRate
 	DeadLetters []QueueDeadLetters
 	Staging     StagingMetrics
@@ -57,9 +58,9 @@ type metricsColumns struct {
 // PrometheusMetrics reads the installation totals and the rates and dead letter counts of queues
 // (get_prometheus_metrics_v2), and the staging backlog (staging_metrics_v1). The maxQueues oldest
 // queues are reported by name, and the rest are summed as the queue "other".
-func (s *Store) PrometheusMetrics(ctx context.Context, maxQueues int) (PrometheusMetrics, error) {
+func (d Database) PrometheusMetrics(ctx context.Context, maxQueues int) (PrometheusMetrics, error) {
 	var c metricsColumns
-	err := sqlcall.ForAll(s.db).Row(ctx, "read metrics", `SELECT r_cluster, r_queue, r_age_seconds, r_push_requests, r_push_messages, r_pop_messages,
+	err := sqlcall.ForAll(d.DB).Row(ctx, "read metrics", `SELECT r_cluster, r_queue, r_age_seconds, r_push_requests, r_push_messages, r_pop_messages,
 			r_pop_empty, r_ack_success, r_ack_failed, r_transactions, r_parked, r_avg_lag_ms, r_max_lag_ms, r_dlq_queue, r_dead_letters,
 			r_conflated, r_staged, r_staged_seconds, r_schedule_seconds, queen.suspended_counts_v1()
 		FROM queen.get_prometheus_metrics_v2($1), queen.staging_metrics_v1($2)`, []any{maxQueues, StagingRowsCounted},
@@ -91,4 +92,11 @@ func (c *metricsColumns) metrics() (PrometheusMetrics, error) {
 		m.DeadLetters[i] = QueueDeadLetters{Queue: c.dlqQueues[i], Count: c.dlq[i]}
 	}
 	return m, nil
+}
+
+// StagingMetrics describes the work that waits for a sweeper, over all tenants.
+type StagingMetrics struct {
+	Messages            int64   // that are due; at most StagingRowsCounted
+	OldestSeconds       float64 // since the oldest of them became due
+	ScheduleLateSeconds float64 // of the most overdue schedule
 }
