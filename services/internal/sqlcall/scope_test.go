@@ -26,7 +26,7 @@ func TestEveryCallOfAListingProcedureHasAScope(t *testing.T) {
 	var (
 		function = regexp.MustCompile(`(?ms)^func .*?^}$`)
 		listing  = regexp.MustCompile(`queen\.(` + names + `)\(`)
-		scoped   = regexp.MustCompile(`sqlcall\.Within\(|\.filtered\(|searchRows\(`) // the last two call the first
+		scoped   = regexp.MustCompile(`sqlcall\.Within\(|\.filtered\(|querySearch\(`) // the last two call the first
 		services = os.DirFS("../..")
 		checked  int
 	)

@@ -229,7 +229,7 @@ func TestQueueSettings(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, ok)
 	require.NotEqual(t, uuid.Nil, q.ID)
-	require.Equal(t, queues.QueueSettings{ID: q.ID, DedupWindow: 3600, LeaseTime: 60}, q)
+	require.Equal(t, queues.QueueSettings{ID: q.ID, DedupWindow: 3600, LeaseTime: 60}, q.QueueSettings)
 
 	b.configure("q", `{"dedupWindowSeconds": 5, "minPopWaitTime": 6, "windowBuffer": 7, "delayedProcessing": 8, "leaseTime": 9}`, false)
 	b.exec(`UPDATE queen.queues SET encryption_enabled = TRUE`) // the option needs a key
@@ -239,7 +239,7 @@ func TestQueueSettings(t *testing.T) {
 	require.True(t, ok)
 	require.Equal(t, queues.QueueSettings{
 		ID: id, DedupWindow: 5, EncryptionEnabled: true, MinPopWaitMillis: 6, WindowBuffer: 7, DelayedProcessing: 8, LeaseTime: 9,
-	}, q)
+	}, q.QueueSettings)
 	_, ok, err = b.store.QueueSettings(t.Context(), uuid.New(), "q")
 	require.NoError(t, err)
 	require.False(t, ok, "another tenant's queue is unknown")
