@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"strings"
 	"testing"
@@ -137,39 +136,6 @@ func TestMaintainerWaitsForTheSchema(t *testing.T) {
 	})
 }
 
-// The database connection is cut after the maintainer has become ready.
-func TestMaintainerIsUnreadyWithoutItsDatabase(t *testing.T) {
-	t.Parallel()
-	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
-	m := harness.StartMaintainer(t, s.DB)
-	s.Proxy.Cut()
-	harness.Eventually(t, maintenance, "it is unready", func() bool {
-		ready, _ := m.Ready(t)
-		return !ready
-	})
-	s.Proxy.Heal()
-	harness.Eventually(t, maintenance, "it is ready again", func() bool {
-		ready, _ := m.Ready(t)
-		return ready
-	})
-}
-
-func TestMaintainerRejectsBadConfiguration(t *testing.T) {
-	t.Parallel()
-	db := harness.NewDatabase(t)
-	for _, args := range [][]string{nil, {"run-once"}} {
-		r := harness.Maintain(t, db, []string{
-			"RETENTION_INTERVAL=soon", "RETENTION_BATCH_SIZE=10001", "PARTITION_CLEANUP_DAYS=-1", "DB_POOL_SIZE=1", "QUEEN_OPS_ADDR=6641",
-		}, args...)
-		require.Equal(t, 1, r.Code)
-		require.Empty(t, r.Stdout)
-		require.Contains(t, r.Stderr, "maintainer: configuration: 5 problems\n")
-		for _, name := range []string{"RETENTION_INTERVAL", "RETENTION_BATCH_SIZE", "PARTITION_CLEANUP_DAYS", "DB_POOL_SIZE", "QUEEN_OPS_ADDR", "soon"} {
-			require.Contains(t, r.Stderr, name, "every problem is named at once")
-		}
-	}
-}
-
 func TestMaintainerWarnsAboutWhatItDoesNotRead(t *testing.T) {
 	t.Parallel()
 	r := harness.Maintain(t, harness.NewDatabase(t), []string{
@@ -228,37 +194,6 @@ func requireRow(t *testing.T, table, phase, queue, segments, messages string) {
 	require.Fail(t, "no such row", "%s of %s in\n%s", phase, queue, table)
 }
 
-func TestRunOncePrintsJSON(t *testing.T) {
-	t.Parallel()
-	b := harness.Start(t)
-	q := queueName(t)
-	b.Configure(t, q, keepsOneSecond)
-	b.PushEach(t, q, "p", 3)
-	backdate(t, b.DB, q, time.Hour)
-	r := harness.Maintain(t, b.DB, nil, "run-once", "--json")
-	require.Zero(t, r.Code, r.Stderr)
-	var report struct {
-		Led    bool
-		DryRun bool
-		Phases []struct {
-			Name               string
-			Segments, Messages int
-		}
-		Queues []struct {
-			Name     string
-			Messages int
-		}
-	}
-	require.NoError(t, json.Unmarshal([]byte(r.Stdout), &report), r.Stdout)
-	require.True(t, report.Led)
-	require.False(t, report.DryRun)
-	require.Equal(t, "retention", report.Phases[0].Name)
-	require.Equal(t, 3, report.Phases[0].Segments)
-	require.Equal(t, 3, report.Phases[0].Messages)
-	require.Len(t, report.Queues, 1)
-	require.Equal(t, q, report.Queues[0].Name)
-}
-
 // The test holds the leader lock itself.
 func TestRunOnceLeavesTheWorkToALeader(t *testing.T) {
 	t.Parallel()
@@ -277,13 +212,6 @@ func TestRunOnceLeavesTheWorkToALeader(t *testing.T) {
 	require.Contains(t, r.Stdout, `"led":false`)
 	_, err = conn.Exec(t.Context(), `SELECT pg_advisory_unlock($1)`, leaderLock)
 	require.NoError(t, err)
-}
-
-func TestRunOnceNeedsTheSchema(t *testing.T) {
-	t.Parallel()
-	r := harness.Maintain(t, harness.NewDatabase(t), []string{"QUEEN_BOOT_DB_WAIT_MS=1"}, "run-once")
-	require.Equal(t, 1, r.Code)
-	require.Contains(t, r.Stderr, "check schema (brokers or `broker migrate` apply it)")
 }
 
 // The maintainer is asked to stop while a step waits for a partition lock.

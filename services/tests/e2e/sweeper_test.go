@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"encoding/json"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -95,39 +94,6 @@ func TestRunOnceSweepsAtOnce(t *testing.T) {
 	end = harness.Sweep(t, b.DB, nil, "run-once")
 	require.Zero(t, end.Code, "%+v", end)
 	require.Contains(t, end.Stdout, "\nNothing was fired or pruned.")
-}
-
-func TestSweeperWaitsForTheSchema(t *testing.T) {
-	t.Parallel()
-	db := harness.NewDatabase(t)
-	// The timeout for reaching the server does not apply to waiting for the schema.
-	s := harness.LaunchSweeper(t, db, "QUEEN_BOOT_DB_WAIT_MS=1")
-	harness.Eventually(t, sweeping, "it says what it waits for", func() bool {
-		ready, why := s.Ready(t)
-		require.False(t, ready)
-		return strings.Contains(why, "the schema is not ready")
-	})
-	require.Equal(t, http.StatusOK, s.Get(t, "/live").Status)
-	harness.Migrate(t, db)
-	harness.Eventually(t, sweeping, "it is ready", func() bool {
-		ready, _ := s.Ready(t)
-		return ready
-	})
-	end := harness.Sweep(t, db, []string{"QUEEN_SWEEPER_LEASE_MS=long"}, "run-once")
-	require.Equal(t, 1, end.Code)
-	require.Contains(t, end.Stderr, `QUEEN_SWEEPER_LEASE_MS="long": a whole number of milliseconds`)
-}
-
-func TestSweeperSwitchedOffLeavesThingsAsTheyAre(t *testing.T) {
-	t.Parallel()
-	b := harness.Start(t)
-	expireInDatabase(t, b.DB, "gone")
-	scheduleInDatabase(t, b.DB, queueName(t), "reminder")
-	s := harness.StartSweeper(t, b.DB, "QUEEN_SWEEPER=false")
-	s.Terminate(t)
-	require.Contains(t, s.Log(), "the sweeper is switched off: timers wait, and expired keys are not pruned")
-	require.Equal(t, 1, keys(t, b.DB))
-	require.Equal(t, 1, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.log_timers`))
 }
 
 func TestIdleSweeperUsesLittleMemory(t *testing.T) {

@@ -1,4 +1,4 @@
-// Package telemetrytest records the spans of a test.
+// Package telemetrytest reads the spans and metrics of a test.
 package telemetrytest
 
 import (

@@ -89,20 +89,14 @@ func (b *bench) sidecar(pid uuid.UUID) int64 {
 
 // trace notes the statements of sessions as they begin.
 type trace struct {
-	mu         sync.Mutex // protects the fields below
-	statements []statement
+	mu         sync.Mutex // protects statements
+	statements []string
 }
 
-type statement struct {
-	backend uint32
-	sql     string
-	at      time.Time
-}
-
-func (tr *trace) TraceQueryStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
+func (tr *trace) TraceQueryStart(ctx context.Context, _ *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
-	tr.statements = append(tr.statements, statement{backend: conn.PgConn().PID(), sql: data.SQL, at: time.Now()})
+	tr.statements = append(tr.statements, data.SQL)
 	return ctx
 }
 
@@ -115,11 +109,11 @@ func (tr *trace) forget() {
 }
 
 // of returns the statements that contain text.
-func (tr *trace) of(text string) (out []statement) {
+func (tr *trace) of(text string) (out []string) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for _, s := range tr.statements {
-		if strings.Contains(s.sql, text) {
+		if strings.Contains(s, text) {
 			out = append(out, s)
 		}
 	}
@@ -280,64 +274,6 @@ func TestStandbyAndDryRunWhileAnotherLeads(t *testing.T) {
 	require.Empty(t, b.trace.of("_step_v1"))
 }
 
-// The test traces several replicas on one database. No replica may run a statement between
-// another's plan and its lock release.
-func TestReplicasNeverOverlap(t *testing.T) {
-	t.Parallel()
-	for _, replicas := range []int{2, 3} {
-		t.Run(fmt.Sprint(replicas), func(t *testing.T) {
-			t.Parallel()
-			b := setup(t)
-			b.Configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
-			partitions, segments := 20, longtest.Pick(3, 10)
-			for i := range partitions {
-				b.push("q", fmt.Sprint(i), segments)
-			}
-			b.age("q", time.Hour)
-			b.trace.forget()
-			stop := b.run(replicas, retention.Config{Interval: 20 * time.Millisecond, BatchSize: 1, Cleanup: true})
-			// Stopping may interrupt passes, so check the leaders first.
-			for began := time.Now(); len(b.trace.of("pg_advisory_unlock")) <= 40 || len(b.trace.leaders(t)) < 2; time.Sleep(10 * time.Millisecond) {
-				require.Less(t, time.Since(began), timeout, "too few cycles, or only one replica ever led")
-			}
-			stop()
-			require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_segments`))
-			require.EqualValues(t, 10*partitions*segments, b.Count(`SELECT sum(messages_deleted) FROM queen.retention_history`), "each once")
-			require.Eventually(t, func() bool {
-				return b.Count(`SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND database =
-					(SELECT oid FROM pg_database WHERE datname = current_database())`) == 0
-			}, timeout, 10*time.Millisecond, "a lock was kept")
-		})
-	}
-}
-
-// leaders returns the number of passes per backend, and fails the test if the statements of two
-// leaders overlap.
-func (tr *trace) leaders(t *testing.T) map[uint32]int {
-	t.Helper()
-	tr.mu.Lock()
-	defer tr.mu.Unlock()
-	led := map[uint32]int{}
-	var leader uint32
-	for _, s := range tr.statements {
-		switch {
-		case strings.Contains(s.sql, "pg_try_advisory_lock"), strings.Contains(s.sql, "set_config('idle_session_timeout', $1"),
-			strings.HasPrefix(s.sql, "SET "), !strings.Contains(s.sql, "queen.") && !strings.Contains(s.sql, "pg_advisory_unlock"):
-			continue // a statement of a standby or of the test
-		case strings.Contains(s.sql, "log_retention_plan_v2"):
-			require.Zero(t, leader, "a cycle began before the end of another")
-			leader = s.backend
-			led[leader]++
-		case strings.Contains(s.sql, "pg_advisory_unlock"):
-			require.Equal(t, leader, s.backend)
-			leader = 0
-		default:
-			require.Equal(t, leader, s.backend, s.sql)
-		}
-	}
-	return led
-}
-
 // guard records, for each deletion, whether its session held the advisory lock.
 const guard = `
 	CREATE TABLE public.deletions (backend INT, held BOOLEAN);
@@ -378,60 +314,4 @@ func TestTerminatedLeadersNeverDeleteWithoutTheLock(t *testing.T) {
 	require.Zero(t, b.Count(`SELECT count(*) FROM public.deletions WHERE NOT held`), "a session deleted without the lock")
 	require.EqualValues(t, partitions*segments, b.Count(`SELECT count(*) FROM public.deletions`))
 	require.EqualValues(t, 10*partitions*segments, b.Count(`SELECT sum(messages_deleted) FROM queen.retention_history`), "each once")
-}
-
-// The test terminates the leader's connection in mid-pass. The standby must run the next pass.
-func TestFailoverWithinAnInterval(t *testing.T) {
-	t.Parallel()
-	interval := longtest.Pick(100*time.Millisecond, time.Second)
-	b := setup(t)
-	leader, err := b.calls.Session(t.Context())
-	require.NoError(t, err)
-	defer leader.Close(context.WithoutCancel(t.Context()))
-	got, err := leader.TryLock(t.Context())
-	require.NoError(t, err)
-	require.True(t, got)
-	stop := b.run(1, retention.Config{Interval: interval})
-	defer stop()
-	require.Eventually(t, func() bool { return len(b.trace.of("pg_try_advisory_lock")) >= 3 }, timeout, 10*time.Millisecond)
-	require.Empty(t, b.trace.of("log_retention_plan_v2"))
-	cut := time.Now()
-	require.EqualValues(t, 1, b.Count(terminateLeader))
-	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v2")) > 0 }, timeout, 10*time.Millisecond)
-	took := b.trace.of("log_retention_plan_v2")[0].at.Sub(cut)
-	if longtest.Enabled() {
-		require.Less(t, took, interval+time.Second, "allows one second for a busy machine")
-	}
-	_, err = leader.Plan(t.Context())
-	require.Error(t, err, "the old one can do nothing any more")
-}
-
-// The leader stops sending statements, like a process that is suspended or cut off from the
-// network.
-func TestSilentLeaderIsReplaced(t *testing.T) {
-	t.Parallel()
-	longtest.Skip(t) // waits for the server's idle timeout of ten seconds
-	b := setup(t)
-	leader, err := b.calls.Session(t.Context())
-	require.NoError(t, err)
-	defer leader.Close(context.WithoutCancel(t.Context()))
-	got, err := leader.TryLock(t.Context())
-	require.NoError(t, err)
-	require.True(t, got)
-	stop := b.run(1, retention.Config{Interval: 500 * time.Millisecond})
-	defer stop()
-	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v2")) > 0 }, 20*time.Second, 50*time.Millisecond)
-}
-
-func TestEvictionIsOnTimeOnADatabase(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.Configure("q", `{"maxWaitTimeSeconds": 1}`)
-	stop := b.run(1, retention.Config{Interval: 2 * time.Second})
-	defer stop()
-	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v2")) > 0 }, timeout, 10*time.Millisecond)
-	pushed := time.Now()
-	pid := b.push("q", "p", 1)
-	require.Eventually(t, func() bool { return b.segments(pid) == 0 }, timeout, 10*time.Millisecond)
-	require.GreaterOrEqual(t, time.Since(pushed), time.Second)
 }

@@ -702,3 +702,13 @@ func (q *fakeQueue) left() (n int) {
 	}
 	return n
 }
+
+// fail makes every call with one of these names return err.
+func (d *database) fail(err error, names ...string) {
+	d.hook = func(call string) error {
+		if slices.Contains(names, call) {
+			return err
+		}
+		return nil
+	}
+}

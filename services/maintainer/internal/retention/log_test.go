@@ -82,12 +82,7 @@ func TestAnyDeletionIsLoggedAtInfo(t *testing.T) {
 
 func TestPassErrorsAreLoggedOnceInThirtySeconds(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
-		b.db.hook = func(call string) error {
-			if call == "Plan" {
-				return errBroken
-			}
-			return nil
-		}
+		b.db.fail(errBroken, "Plan")
 		b.run(98 * time.Second)
 		lines := b.logged("level=ERROR")
 		require.Len(t, lines, 4)
@@ -101,12 +96,7 @@ func TestPassErrorsAreLoggedOnceInThirtySeconds(t *testing.T) {
 
 func TestPurgeErrorsAreLoggedOnceAMinute(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
-		b.db.hook = func(call string) error {
-			if call == "PurgeMetrics" {
-				return errBroken
-			}
-			return nil
-		}
+		b.db.fail(errBroken, "PurgeMetrics")
 		b.run(128 * time.Second)
 		lines := b.logged("level=WARN")
 		require.Len(t, lines, 3)
@@ -121,12 +111,7 @@ func TestPurgeErrorsAreLoggedOnceAMinute(t *testing.T) {
 func TestDeletionsBeforeAnErrorAreLogged(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.busy()
-		b.db.hook = func(call string) error {
-			if call == "TxnsPage" {
-				return errBroken
-			}
-			return nil
-		}
+		b.db.fail(errBroken, "TxnsPage")
 		b.run(time.Second)
 		require.Len(t, b.logged("level=ERROR"), 1)
 		require.Len(t, b.logged("level=INFO msg=swept queues=1 segments_deleted=4"), 1)

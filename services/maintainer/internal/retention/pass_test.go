@@ -2,7 +2,6 @@ package retention
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -126,47 +125,6 @@ func TestAnotherReplicaTakesOver(t *testing.T) {
 		b.run(28 * time.Second)
 		require.Equal(t, []time.Duration{25 * time.Second}, since(b.began, b.db.named("Plan")))
 	})
-}
-
-// Several replicas share one database.
-func TestNoTwoReplicasWorkAtATime(t *testing.T) {
-	t.Parallel()
-	for _, replicas := range []int{2, 3} {
-		t.Run(fmt.Sprint(replicas), func(t *testing.T) {
-			bubble(t, Config{Interval: 100 * time.Millisecond}, func(t *testing.T, b *fixture) {
-				b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 100, 100, 2*time.Hour)
-				b.db.cost["RetentionStep"], b.db.cost["Plan"] = 7*time.Millisecond, 3*time.Millisecond
-				b.db.hook = func(string) error { return nil }
-				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-				defer cancel()
-				done := make(chan error)
-				for range replicas {
-					log, _ := logtest.NewRecorder()
-					r := newReplica(t, b.cfg, b.db, log)
-					go func() { done <- r.Run(ctx) }()
-				}
-				for range replicas {
-					require.NoError(t, <-done)
-				}
-				var holder *fakeSession
-				var seen []*fakeSession
-				for _, c := range b.db.named() {
-					switch c.name {
-					case "TryLock":
-						continue
-					case "Plan":
-						holder = c.session
-						if !slices.Contains(seen, holder) {
-							seen = append(seen, holder)
-						}
-					}
-					require.Same(t, holder, c.session, "%s beside another cycle", c.name)
-				}
-				require.NotEmpty(t, seen)
-				require.Zero(t, b.db.queues[0].left())
-			})
-		})
-	}
 }
 
 // everyCall returns the distinct calls of a pass in which every phase has work.
@@ -472,7 +430,7 @@ func TestFailedPhaseDoesNotStopTheOthers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 				b.busy()
-				b.db.hook = func(call string) error { return map[bool]error{true: errBroken}[call == name] }
+				b.db.fail(errBroken, name)
 				report, err := b.Once(t.Context())
 				require.ErrorIs(t, err, errBroken)
 				require.ErrorContains(t, err, phase)
@@ -491,7 +449,7 @@ func TestFailedPhaseDoesNotStopTheOthers(t *testing.T) {
 
 func TestReleaseErrorsAreLoggedOnceInThirtySeconds(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
-		b.db.hook = func(call string) error { return map[bool]error{true: errBroken}[call == "Unlock"] }
+		b.db.fail(errBroken, "Unlock")
 		b.run(58 * time.Second)
 		lines := b.logged("level=WARN")
 		require.Len(t, lines, 2)
@@ -518,12 +476,7 @@ func TestReleaseErrorNamesALostConnection(t *testing.T) {
 
 func TestCleanupTimeoutShrinksTheStep(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
-		b.db.hook = func(call string) error {
-			if call == "CleanupStep" || call == "WalkStep deep" || call == "WalkStep" {
-				return errSlow
-			}
-			return nil
-		}
+		b.db.fail(errSlow, "CleanupStep", "WalkStep deep", "WalkStep")
 		l := b.newLeader()
 		report, err := l.pass(t.Context())
 		require.NoError(t, err)

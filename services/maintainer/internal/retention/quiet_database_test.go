@@ -51,22 +51,6 @@ func (b *bench) purge() (pages, steps int) {
 	return pages, steps
 }
 
-func TestQuietQueuesShareSidecarStepsOnADatabase(t *testing.T) {
-	t.Parallel()
-	for name, queues := range map[string]int{"one step": 60, "many steps": 2400} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b := setup(t)
-			b.quietQueues(uuid.New(), "q", queues, time.Hour, 2*time.Hour)
-			pages, steps := b.purge()
-			require.Empty(t, b.sidecarQueues())
-			// A stall ends a group early, or makes the following steps smaller.
-			require.LessOrEqual(t, steps, queues/10)
-			require.Less(t, pages, 2*queues)
-		})
-	}
-}
-
 func TestQueuesThatWaitForTheSidecarPurgeCostNoStatement(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -155,7 +155,7 @@ func TestQuietQueuesGetTheirOwnStepsAfterAFailure(t *testing.T) {
 			bubble(t, Config{}, func(t *testing.T, b *fixture) {
 				quiet := b.quietQueues(5, 1, time.Hour)
 				quiet[2].broken = c.partition
-				b.db.hook = func(call string) error { return map[string]error{"SharedTxnsStep": c.step}[call] }
+				b.db.fail(c.step, "SharedTxnsStep")
 				report, err := b.Passes(t)()
 				require.Equal(t, c.failed > 0, err != nil, "%v", err)
 				require.Equal(t, c.left, sidecarRows(quiet))

@@ -8,11 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/attribute"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
-	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/queenmq/queen/services/internal/testing/logtest"
+	"github.com/queenmq/queen/services/internal/testing/telemetrytest"
 )
 
 func TestDryRunDeletesNothingAndTakesNoLock(t *testing.T) {
@@ -92,12 +92,7 @@ func TestDryRunReturnsErrors(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 1, 1, 2*time.Hour)
 		for _, name := range []string{"Plan", "RetentionPage", "Forecast", "ForecastCleanup", "ForecastMetrics"} {
-			b.db.hook = func(call string) error {
-				if call == name {
-					return errBroken
-				}
-				return nil
-			}
+			b.db.fail(errBroken, name)
 			_, err := b.DryRun(t.Context())
 			require.ErrorIs(t, err, errBroken, name)
 		}
@@ -124,35 +119,6 @@ func TestQueuesOfAReportAreInOrder(t *testing.T) {
 	})
 }
 
-// series returns the values of a reader's metrics, by name and label.
-func series(t *testing.T, reader sdkmetric.Reader) map[string]float64 {
-	t.Helper()
-	var all metricdata.ResourceMetrics
-	require.NoError(t, reader.Collect(t.Context(), &all))
-	out := map[string]float64{}
-	for _, m := range all.ScopeMetrics[0].Metrics {
-		switch data := m.Data.(type) {
-		case metricdata.Sum[int64]:
-			for _, p := range data.DataPoints {
-				out[m.Name+label(p.Attributes.ToSlice())] = float64(p.Value)
-			}
-		case metricdata.Gauge[int64]:
-			for _, p := range data.DataPoints {
-				out[m.Name] = float64(p.Value)
-			}
-		case metricdata.Gauge[float64]:
-			for _, p := range data.DataPoints {
-				out[m.Name] = p.Value
-			}
-		case metricdata.Histogram[float64]:
-			for _, p := range data.DataPoints {
-				out[m.Name+label(p.Attributes.ToSlice())] = float64(p.Count)
-			}
-		}
-	}
-	return out
-}
-
 func TestMetricsOfAPass(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		reader := sdkmetric.NewManualReader()
@@ -162,24 +128,24 @@ func TestMetricsOfAPass(t *testing.T) {
 		l := r.newLeader()
 		_, err := l.pass(t.Context())
 		require.NoError(t, err)
-		got := series(t, reader)
+		got := telemetrytest.Values(t, reader)
 		for name, want := range map[string]float64{
-			"queen.retention.cycles{swept}":             1,
-			"queen.retention.segments{retention}":       4,
-			"queen.retention.messages{retention}":       40,
-			"queen.retention.bytes{retention}":          400,
-			"queen.retention.segments{eviction}":        1,
-			"queen.retention.messages{eviction}":        10,
-			"queen.retention.sidecar_rows":              5,
-			"queen.retention.partitions":                7,
-			"queen.retention.metrics_rows":              11,
-			"queen.retention.repaired_watermarks":       3,
-			"queen.retention.leader":                    1,
-			"queen.retention.held_lanes":                2,
-			"queen.retention.oldest_due":                6 * 3600,
-			"queen.retention.cycle.duration":            1,
-			"queen.retention.phase.duration{retention}": 1,
-			"queen.retention.phase.duration{metrics}":   1,
+			"queen.retention.cycles outcome=swept":           1,
+			"queen.retention.segments phase=retention":       4,
+			"queen.retention.messages phase=retention":       40,
+			"queen.retention.bytes phase=retention":          400,
+			"queen.retention.segments phase=eviction":        1,
+			"queen.retention.messages phase=eviction":        10,
+			"queen.retention.sidecar_rows":                   5,
+			"queen.retention.partitions":                     7,
+			"queen.retention.metrics_rows":                   11,
+			"queen.retention.repaired_watermarks":            3,
+			"queen.retention.leader":                         1,
+			"queen.retention.held_lanes":                     2,
+			"queen.retention.oldest_due":                     6 * 3600,
+			"queen.retention.cycle.duration":                 1,
+			"queen.retention.phase.duration phase=retention": 1,
+			"queen.retention.phase.duration phase=metrics":   1,
 		} {
 			require.InDelta(t, want, got[name], 0.01, name)
 		}
@@ -189,11 +155,11 @@ func TestMetricsOfAPass(t *testing.T) {
 		_, err = l.pass(t.Context())
 		require.NoError(t, err)
 		time.Sleep(time.Minute)
-		require.InDelta(t, 60+2, series(t, reader)["queen.retention.since_success"], 2)
-		b.db.hook = func(call string) error { return map[bool]error{true: errLost}[call == "Plan"] }
+		require.InDelta(t, 60+2, telemetrytest.Values(t, reader)["queen.retention.since_success"], 2)
+		b.db.fail(errLost, "Plan")
 		_, err = l.pass(t.Context())
 		require.Error(t, err)
-		got = series(t, reader)
+		got = telemetrytest.Values(t, reader)
 		require.Zero(t, got["queen.retention.leader"], "it does not know")
 		require.NotContains(t, got, "queen.retention.oldest_due")
 		require.NotContains(t, got, "queen.retention.held_lanes")
@@ -207,16 +173,16 @@ func TestMetricsOfAPass(t *testing.T) {
 		b.db.holder = &fakeSession{db: b.db}
 		_, err = l.pass(t.Context())
 		require.ErrorIs(t, err, ErrNotLeader)
-		got = series(t, reader)
+		got = telemetrytest.Values(t, reader)
 		for name, want := range map[string]float64{
-			"queen.retention.cycles{swept}":            2,
-			"queen.retention.cycles{failed}":           1,
-			"queen.retention.cycles{idle}":             1,
-			"queen.retention.cycles{skipped}":          1,
-			"queen.retention.eviction_turns":           1,
-			"queen.retention.step_timeouts{retention}": 1,
-			"queen.retention.leader":                   0,
-			"queen.retention.since_success":            0,
+			"queen.retention.cycles outcome=swept":          2,
+			"queen.retention.cycles outcome=failed":         1,
+			"queen.retention.cycles outcome=idle":           1,
+			"queen.retention.cycles outcome=skipped":        1,
+			"queen.retention.eviction_turns":                1,
+			"queen.retention.step_timeouts phase=retention": 1,
+			"queen.retention.leader":                        0,
+			"queen.retention.since_success":                 0,
 		} {
 			require.InDelta(t, want, got[name], 0.01, name)
 		}
@@ -231,7 +197,7 @@ func TestLeaderGaugeDropsWhenAnotherReplicaLeads(t *testing.T) {
 		log, _ := logtest.NewRecorder()
 		r := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
 		other := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t")}, b.db.open, b.db.ledLatest)
-		gauge := func() float64 { return series(t, reader)["queen.retention.leader"] }
+		gauge := func() float64 { return telemetrytest.Values(t, reader)["queen.retention.leader"] }
 
 		_, err := r.newLeader().pass(t.Context())
 		require.NoError(t, err)
@@ -242,7 +208,7 @@ func TestLeaderGaugeDropsWhenAnotherReplicaLeads(t *testing.T) {
 		_, err = other.newLeader().pass(t.Context())
 		require.NoError(t, err)
 		require.Zero(t, gauge())
-		require.Contains(t, series(t, reader), "queen.retention.oldest_due", "alerts need it between this replica's cycles")
+		require.Contains(t, telemetrytest.Values(t, reader), "queen.retention.oldest_due", "alerts need it between this replica's cycles")
 
 		b.db.down = errLost
 		require.EqualValues(t, 1, gauge(), "without the database, the replica's own last attempt counts")
@@ -254,7 +220,7 @@ func TestSeriesExistFromTheStart(t *testing.T) {
 		reader := sdkmetric.NewManualReader()
 		newRetention(b.cfg, Deps{Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
 		time.Sleep(time.Minute)
-		got := series(t, reader)
+		got := telemetrytest.Values(t, reader)
 		require.InDelta(t, 60, got["queen.retention.since_success"], 0.01, "from the start on")
 		delete(got, "queen.retention.since_success")
 		var names []string
@@ -264,13 +230,13 @@ func TestSeriesExistFromTheStart(t *testing.T) {
 		}
 		want := []string{"leader", "eviction_turns", "sidecar_rows", "partitions", "deleted_queue_rows", "traces", "metrics_rows", "repaired_watermarks"}
 		for _, outcome := range []string{outcomeFailed, outcomeIdle, outcomeSkipped, outcomeSwept} {
-			want = append(want, "cycles{"+outcome+"}")
+			want = append(want, "cycles outcome="+outcome)
 		}
 		for _, p := range phases {
-			want = append(want, "step_timeouts{"+p.name+"}", "step_failures{"+p.name+"}")
+			want = append(want, "step_timeouts phase="+p.name, "step_failures phase="+p.name)
 		}
 		for _, p := range []string{PhaseRetention, PhaseEviction} {
-			want = append(want, "segments{"+p+"}", "messages{"+p+"}", "bytes{"+p+"}")
+			want = append(want, "segments phase="+p, "messages phase="+p, "bytes phase="+p)
 		}
 		require.ElementsMatch(t, want, names)
 	})
@@ -282,7 +248,7 @@ func TestSpansOfAPass(t *testing.T) {
 		log, _ := logtest.NewRecorder()
 		deps := Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t"), Tracers: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
 		r := newRetention(b.cfg, deps, b.db.open, b.db.ledLatest)
-		b.db.hook = func(call string) error { return map[bool]error{true: errLost}[call == "Position"] }
+		b.db.fail(errLost, "Position")
 		_, err := r.Once(t.Context())
 		require.Error(t, err)
 		var names, failed []string
@@ -323,11 +289,4 @@ func TestAStepIsASpanThatNamesItsPartition(t *testing.T) {
 		require.Contains(t, byName, "txns lane step")
 		require.Contains(t, byName, "eviction lane step")
 	})
-}
-
-func label(attrs []attribute.KeyValue) string {
-	if len(attrs) == 0 {
-		return ""
-	}
-	return "{" + attrs[0].Value.AsString() + "}"
 }

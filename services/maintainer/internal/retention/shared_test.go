@@ -115,7 +115,7 @@ func TestFailedSharedStepFallsBackToSingleSteps(t *testing.T) {
 				b.db.shallow = 50
 				q := b.queue(fakeQueue{all: time.Hour})
 				b.addPartitions(q, 5, 1, 2*time.Hour)[2].broken = c.partition
-				b.db.hook = func(call string) error { return map[string]error{"SharedRetentionStep": c.step}[call] }
+				b.db.fail(c.step, "SharedRetentionStep")
 				report, err := b.Once(t.Context())
 				require.Equal(t, c.failed > 0, err != nil, "%v", err)
 				require.Equal(t, c.left, q.left())

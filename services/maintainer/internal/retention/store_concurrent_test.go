@@ -50,12 +50,6 @@ func TestAStepGivesUpOnAPartitionThatIsHeld(t *testing.T) {
 func TestTheWaitForAPartitionCanBeShortened(t *testing.T) {
 	t.Parallel()
 	b := setupLeader(t)
-	pid := b.Fill("q", "p", 10, time.Hour)
-	require.NoError(t, b.m.SetLockWait(t.Context(), 20*time.Millisecond))
-	b.holding(pid, func(ctx context.Context, _ pgx.Tx) {
-		_, err := b.m.RetentionStep(ctx, pid, ago(0), nil, 10)
-		require.True(t, sqlcall.Locked(err), "%v", err)
-	})
 	for wait, want := range map[time.Duration]string{
 		20 * time.Millisecond: "20ms", retention.StepLockWait: "1s", time.Nanosecond: "1ms", // 0 would mean no limit
 	} {

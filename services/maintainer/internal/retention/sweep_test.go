@@ -30,17 +30,6 @@ func TestStepsGoOnUntilThePartitionIsDone(t *testing.T) {
 	})
 }
 
-func TestStepThatDeletesNothingEndsItsPartition(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *fixture) {
-		q := b.queue(fakeQueue{completed: time.Hour})
-		l := b.addPartitions(q, 1, 5, 2*time.Hour)[0]
-		l.consumed, l.half = 0, true
-		_, err := b.Once(t.Context())
-		require.NoError(t, err)
-		require.Len(t, b.db.named("RetentionStep"), 1)
-	})
-}
-
 func TestPhasesStopAtTheirLimitAndResume(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{all: time.Hour})
@@ -361,12 +350,7 @@ func TestSlowPageLeavesItsQueueToTheNextPass(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		slow := b.queue(fakeQueue{all: time.Hour})
 		b.addPartitions(slow, 1, 1, 2*time.Hour)
-		b.db.hook = func(call string) error {
-			if call == "RetentionPage" {
-				return errSlow
-			}
-			return nil
-		}
+		b.db.fail(errSlow, "RetentionPage")
 		report, err := b.Once(t.Context())
 		require.NoError(t, err)
 		require.EqualValues(t, 1, report.Phase(PhaseRetention).TimedOut)

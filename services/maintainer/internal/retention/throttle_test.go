@@ -140,12 +140,7 @@ func TestYieldSleepIsBounded(t *testing.T) {
 
 func TestPhaseContinuesIfActivityCheckFails(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
-		b.db.hook = func(call string) error {
-			if call == "OthersAtWork" {
-				return errBroken
-			}
-			return nil
-		}
+		b.db.fail(errBroken, "OthersAtWork")
 		require.Equal(t, int(PhaseTime/(10*time.Millisecond)), b.work(t, fakeQueue{all: time.Hour}, "RetentionStep", PhaseRetention))
 	})
 }

@@ -11,11 +11,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.opentelemetry.io/otel/attribute"
 	sdk "go.opentelemetry.io/otel/sdk/metric"
-	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/queenmq/queen/services/internal/testing/logtest"
+	"github.com/queenmq/queen/services/internal/testing/telemetrytest"
 	"github.com/queenmq/queen/services/maintainer/internal/watch"
 )
 
@@ -68,37 +67,9 @@ func on(t *testing.T, maxQueues int, test func(t *testing.T, b *bundle)) {
 	})
 }
 
-// collect returns the current metric values.
-func (b *bundle) collect(t *testing.T) map[string]float64 {
-	t.Helper()
-	var rm metricdata.ResourceMetrics
-	require.NoError(t, b.reader.Collect(t.Context(), &rm))
-	got := map[string]float64{}
-	put := func(name string, set attribute.Set, value float64) {
-		got[strings.TrimSuffix(name+" "+set.Encoded(attribute.DefaultEncoder()), " ")] = value
-	}
-	for _, m := range rm.ScopeMetrics[0].Metrics {
-		switch data := m.Data.(type) {
-		case metricdata.Sum[int64]:
-			for _, p := range data.DataPoints {
-				put(m.Name, p.Attributes, float64(p.Value))
-			}
-		case metricdata.Gauge[int64]:
-			for _, p := range data.DataPoints {
-				put(m.Name, p.Attributes, float64(p.Value))
-			}
-		case metricdata.Gauge[float64]:
-			for _, p := range data.DataPoints {
-				put(m.Name, p.Attributes, p.Value)
-			}
-		}
-	}
-	return got
-}
-
 func TestGaugesExportTheLastSample(t *testing.T) {
 	on(t, 10, func(t *testing.T, b *bundle) {
-		require.Equal(t, map[string]float64{"queen.postgres.up": 0}, b.collect(t), "nothing was seen yet")
+		require.Equal(t, map[string]float64{"queen.postgres.up": 0}, telemetrytest.Values(t, b.reader), "nothing was seen yet")
 		wal := int64(16)
 		b.db.health = watch.DatabaseHealth{
 			OldestSnapshot: 1, LongestTransaction: 2, LongTransactions: 3, LongestIdle: 4, IdleInTransaction: 5, WaitingForLocks: 6,
@@ -121,20 +92,20 @@ func TestGaugesExportTheLastSample(t *testing.T) {
 			"queen.consumer_group.lag_messages group=g,queue=q": 22, "queen.retention.switched_off_queues": 23,
 			"queen.consumer_group.lag_partitions group=g,queue=q": 24, "queen.consumer_group.halted_partitions group=g,queue=q": 25,
 		}
-		require.Equal(t, want, b.collect(t))
+		require.Equal(t, want, telemetrytest.Values(t, b.reader))
 
 		b.db.health.WALBytes = nil
 		require.NoError(t, b.Poll(t.Context()))
 		delete(want, "queen.postgres.wal_size")
-		require.Equal(t, want, b.collect(t), "a role without pg_monitor")
+		require.Equal(t, want, telemetrytest.Values(t, b.reader), "a role without pg_monitor")
 
 		b.db.err = errAway
 		require.ErrorIs(t, b.Poll(t.Context()), errAway)
 		want["queen.postgres.up"] = 0
 		time.Sleep(watch.Stale - 1)
-		require.Equal(t, want, b.collect(t))
+		require.Equal(t, want, telemetrytest.Values(t, b.reader))
 		time.Sleep(time.Nanosecond)
-		require.Equal(t, map[string]float64{"queen.postgres.up": 0}, b.collect(t), "what is old is not shown")
+		require.Equal(t, map[string]float64{"queen.postgres.up": 0}, telemetrytest.Values(t, b.reader), "what is old is not shown")
 	})
 }
 
@@ -163,7 +134,7 @@ func TestTheGroupsThatLagMostAreShown(t *testing.T) {
 			time.Sleep(watch.LagEvery)
 			require.NoError(t, b.Poll(t.Context()))
 			got := map[string]float64{}
-			for name, n := range b.collect(t) {
+			for name, n := range telemetrytest.Values(t, b.reader) {
 				if label, ok := strings.CutPrefix(name, "queen.consumer_group.lag_messages "); ok {
 					got[label] = n
 				}

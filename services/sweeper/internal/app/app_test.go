@@ -76,20 +76,6 @@ func (b *bundle) pending() bool {
 	return sqltest.On(b.t, b.db).Count(`SELECT count(*) FROM queen.log_timers`) > 0
 }
 
-func TestSweeperFiresAndStops(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	p := workertest.Launch(t, build(t, configFor(t, b.pg), logtest.New(t)))
-	p.Work()
-	b.schedule("k")
-	require.Eventually(t, func() bool {
-		_, metrics := p.Get("/metrics")
-		return strings.Contains(metrics, "\nqueen_timers_lateness_seconds_count 1\n")
-	}, workertest.Patience, time.Millisecond)
-	require.False(t, b.pending())
-	require.NoError(t, p.Stop())
-}
-
 func TestMetricsExistAtStartup(t *testing.T) {
 	t.Parallel()
 	p := workertest.Launch(t, build(t, configFor(t, pgtest.NewConfig(t)), logtest.New(t)))

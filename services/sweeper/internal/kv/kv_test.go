@@ -14,15 +14,14 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
-	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/telemetrytest"
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 	"github.com/queenmq/queen/services/sweeper/internal/sharding"
@@ -272,36 +271,6 @@ func TestNextIsUnsetWhileATaskRuns(t *testing.T) {
 	})
 }
 
-// values returns the value of every series.
-func values(t *testing.T, reader sdkmetric.Reader) map[string]float64 {
-	t.Helper()
-	var all metricdata.ResourceMetrics
-	require.NoError(t, reader.Collect(t.Context(), &all))
-	out := map[string]float64{}
-	note := func(name string, labels attribute.Set, value float64) {
-		out[strings.TrimSuffix(name+" "+labels.Encoded(attribute.DefaultEncoder()), " ")] = value
-	}
-	for _, scope := range all.ScopeMetrics {
-		for _, m := range scope.Metrics {
-			switch data := m.Data.(type) {
-			case metricdata.Gauge[int64]:
-				for _, p := range data.DataPoints {
-					note(m.Name, p.Attributes, float64(p.Value))
-				}
-			case metricdata.Gauge[float64]:
-				for _, p := range data.DataPoints {
-					note(m.Name, p.Attributes, p.Value)
-				}
-			case metricdata.Sum[int64]:
-				for _, p := range data.DataPoints {
-					note(m.Name, p.Attributes, float64(p.Value))
-				}
-			}
-		}
-	}
-	return out
-}
-
 func TestRemainingKeysAreReportedWithoutDeletions(t *testing.T) {
 	t.Parallel()
 	reader := sdkmetric.NewManualReader()
@@ -310,19 +279,19 @@ func TestRemainingKeysAreReportedWithoutDeletions(t *testing.T) {
 	f.expired, f.held = 7, 7
 	_, err := u.Once(t.Context(), sharding.From(0))
 	require.NoError(t, err)
-	got := values(t, reader)
+	got := telemetrytest.Values(t, reader)
 	require.Equal(t, []float64{0, 7, 7}, []float64{got["queen.kv.pruned"], got["queen.kv.expired_not_pruned"], got["queen.kv.expiry_lag"]})
 	f.held = 0
 	r, err := u.Once(t.Context(), sharding.From(0))
 	require.NoError(t, err)
 	require.Equal(t, 7, r.Expired.Deleted)
-	got = values(t, reader)
+	got = telemetrytest.Values(t, reader)
 	require.Equal(t, []float64{7, 0, 0}, []float64{got["queen.kv.pruned"], got["queen.kv.expired_not_pruned"], got["queen.kv.expiry_lag"]})
 	require.Equal(t, 0.0, got["queen.kv.expired_not_pruned_capped"])
 	f.expired, f.held = 8*usual().ExpireBatch, 8*usual().ExpireBatch
 	_, err = u.Once(t.Context(), sharding.From(0))
 	require.NoError(t, err)
-	require.Equal(t, 1.0, values(t, reader)["queen.kv.expired_not_pruned_capped"], "there may be more")
+	require.Equal(t, 1.0, telemetrytest.Values(t, reader)["queen.kv.expired_not_pruned_capped"], "there may be more")
 }
 
 func TestTenantGaugesAreLimited(t *testing.T) {
@@ -335,7 +304,7 @@ func TestTenantGaugesAreLimited(t *testing.T) {
 		_, err := u.Once(t.Context(), sharding.From(0))
 		require.NoError(t, err)
 		n := 0
-		got := values(t, reader)
+		got := telemetrytest.Values(t, reader)
 		for name := range got {
 			if strings.HasPrefix(name, "queen.kv.usage.rows ") {
 				n++
@@ -354,7 +323,7 @@ func TestGaugeShowsDisabledTask(t *testing.T) {
 	u := newMaintenance(t, usual(), f, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
 	_, err := u.Once(t.Context(), sharding.From(0))
 	require.ErrorIs(t, err, errMissing)
-	got := values(t, reader)
+	got := telemetrytest.Values(t, reader)
 	require.Equal(t, []float64{1, 0, 1}, []float64{
 		got["queen.sweeper.upkeep.off phase=prune"], got["queen.sweeper.upkeep.off phase=rollup"], got["queen.sweeper.upkeep outcome=failed,phase=prune"],
 	})
@@ -385,7 +354,7 @@ func TestMaintenanceOnRealDatabase(t *testing.T) {
 	r, err = u.Once(t.Context(), sharding.From(17))
 	require.NoError(t, err)
 	require.Zero(t, r.Usage.Tenants[0].KVRows, "a tenant that has emptied itself is named once more")
-	got := values(t, reader)
+	got := telemetrytest.Values(t, reader)
 	require.Zero(t, got["queen.kv.usage.tenants"])
 	require.Positive(t, got["queen.sweeper.table.size table=log_timers"])
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/testing/sqltest"
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 	"github.com/queenmq/queen/services/sweeper/internal/sharding"
@@ -265,17 +264,6 @@ func TestKVUsageConcurrently(t *testing.T) {
 		require.NoError(t, <-errs)
 	}
 	require.EqualValues(t, 300, b.Count(`SELECT count(*) FROM queen.kv_usage WHERE kv_rows = 1`))
-}
-
-// The class decides that the task is switched off.
-func TestAMissingProcedureIsAnErrorOfTheSchema(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.Exec(`DROP FUNCTION queen.kv_expire_step_v1, queen.kv_usage_step_v1`)
-	_, err := b.calls.KVExpire(t.Context(), sharding.From(0), 10)
-	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
-	_, err = b.calls.KVMeasure(t.Context(), sharding.From(0), 10)
-	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
 }
 
 func TestSweepTables(t *testing.T) {

@@ -5,32 +5,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.opentelemetry.io/otel/attribute"
 	sdk "go.opentelemetry.io/otel/sdk/metric"
-	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
+	"github.com/queenmq/queen/services/internal/testing/telemetrytest"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
-
-func collected(t *testing.T, reader sdk.Reader) map[string]float64 {
-	t.Helper()
-	var rm metricdata.ResourceMetrics
-	require.NoError(t, reader.Collect(t.Context(), &rm))
-	got := map[string]float64{}
-	for _, m := range rm.ScopeMetrics[0].Metrics {
-		switch data := m.Data.(type) {
-		case metricdata.Sum[int64]:
-			for _, p := range data.DataPoints {
-				got[m.Name+" "+p.Attributes.Encoded(attribute.DefaultEncoder())] = float64(p.Value)
-			}
-		case metricdata.Gauge[float64]:
-			for _, p := range data.DataPoints {
-				got[m.Name+" "+p.Attributes.Encoded(attribute.DefaultEncoder())] = p.Value
-			}
-		}
-	}
-	return got
-}
 
 func TestPhasesAreCounted(t *testing.T) {
 	t.Parallel()
@@ -42,7 +21,7 @@ func TestPhasesAreCounted(t *testing.T) {
 			want["queen.sweeper."+name+" phase="+phase] = 0
 		}
 	}
-	require.Equal(t, want, collected(t, reader), "all are there before anything happens")
+	require.Equal(t, want, telemetrytest.Values(t, reader), "all are there before anything happens")
 
 	r.Took(phases.Fire, 2500*time.Microsecond)
 	r.Rows(t.Context(), phases.Fire, 30)
@@ -55,5 +34,5 @@ func TestPhasesAreCounted(t *testing.T) {
 	} {
 		want[name] = value
 	}
-	require.Equal(t, want, collected(t, reader))
+	require.Equal(t, want, telemetrytest.Values(t, reader))
 }

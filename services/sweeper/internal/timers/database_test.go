@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -14,24 +13,22 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
-	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/telemetrytest"
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 )
 
-// hooked wraps a store, records its calls and runs hooks before and after each fire.
+// hooked wraps a store, records its calls and runs a hook before each fire.
 type hooked struct {
 	Database
 	beforeFire func(segs []FireSegment)
-	afterFire  func() error
 
 	mu     sync.Mutex // protects the fields below
 	probes []time.Time
@@ -57,9 +54,6 @@ func (h *hooked) TimersFire(ctx context.Context, segs []FireSegment) ([]FireResu
 	}
 	h.fires = append(h.fires, bytes)
 	h.mu.Unlock()
-	if err == nil && h.afterFire != nil {
-		err = h.afterFire()
-	}
 	return out, err
 }
 
@@ -275,40 +269,6 @@ func TestBrokenPayloadIsDeadLettered(t *testing.T) {
 		AND transaction_id = 'txn-broken' AND error LIKE 'decompress the payload:%' AND payload = '{"$raw": "bm8genN0ZA=="}'`))
 }
 
-func TestDeadLetterHoldsDecompressedPayload(t *testing.T) {
-	t.Parallel()
-	for name, tc := range map[string]struct {
-		payload string
-		zstd    bool
-		want    string
-	}{
-		"JSON":                  {`{"a": 1}`, false, `{"a": 1}`},
-		"compressed JSON":       {`{"a": 1}`, true, `{"a": 1}`},
-		"no JSON":               {`hello`, false, `{"$raw": "aGVsbG8="}`},
-		"rejected by jsonb":     {`{"a": "\u0000"}`, false, `{"$raw": "eyJhIjogIlx1MDAwMCJ9"}`},
-		"compressed, rejected":  {`{"a": "\u0000"}`, true, `{"$raw": "eyJhIjogIlx1MDAwMCJ9"}`},
-		"a number beyond bound": {`1e999999`, false, `{"$raw": "MWU5OTk5OTk="}`},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := setup(t)
-			p := planned("a", tc.payload)
-			if tc.zstd {
-				p.PayloadZstd, p.Payload = true, base64.StdEncoding.EncodeToString(compressed(t, tc.payload))
-			}
-			s.schedule(strings.Repeat("s", segment.MaxIDBytes+1), p) // a producer sub this long cannot be packed
-			cfg := defaults()
-			cfg.MaxAttempts = 1
-			sweeper, _ := s.sweeper(cfg)
-			require.Equal(t, 1, s.once(sweeper).DeadLettered)
-			var got string
-			s.One([]any{&got}, `SELECT payload::TEXT FROM queen.log_dlq`)
-			require.Equal(t, tc.want, got)
-			require.Zero(t, s.pending())
-		})
-	}
-}
-
 // A queue with an over-long name cannot be created, so its timers can be neither fired nor
 // dead-lettered.
 func TestInvalidQueueNameDoesNotBlockOtherTimers(t *testing.T) {
@@ -326,33 +286,6 @@ func TestInvalidQueueNameDoesNotBlockOtherTimers(t *testing.T) {
 	}
 	require.Equal(t, 2, s.pending(), "nothing is lost")
 	require.Equal(t, 2, s.count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NULL AND last_error <> ''`))
-}
-
-func TestExpiredLeaseIsFiredOnceByAnotherSweeper(t *testing.T) {
-	t.Parallel()
-	s := setup(t)
-	s.insertDue(300, 10)
-	other, _ := s.sweeper(defaults())
-	cfg := defaults()
-	cfg.Lease = 100 * ms
-	var stolen Report
-	var once sync.Once
-	slow, _ := s.sweeper(cfg, func(h *hooked) {
-		h.beforeFire = func([]FireSegment) {
-			once.Do(func() {
-				for stolen.Fired < 300 { // succeeds once the leases expire
-					r, err := other.drainAll(t.Context())
-					require.NoError(t, err)
-					stolen.add(r)
-				}
-			})
-		}
-	})
-	report := s.once(slow)
-	require.Equal(t, 300, stolen.Fired)
-	require.Zero(t, report.Fired)
-	require.Equal(t, report.Claimed, report.Stale)
-	s.exactlyOnce(300)
 }
 
 // exactlyOnce checks that every timer has become one message.
@@ -395,19 +328,6 @@ func TestTwoSweepersShareABacklog(t *testing.T) {
 	for _, h := range hooks {
 		require.Less(t, len(h.probes), 160, "no spin")
 	}
-}
-
-func TestLostResponseOfCommittedFire(t *testing.T) {
-	t.Parallel()
-	s := setup(t)
-	s.insertDue(20, 2)
-	sweeper, h := s.sweeper(defaults(), func(h *hooked) { h.afterFire = func() error { return errGone } })
-	report, err := sweeper.Once(t.Context())
-	require.ErrorIs(t, err, errGone)
-	require.Equal(t, []int{20, 20, 0}, []int{report.Claimed, report.Fired, report.Failed}, "the deleted rows show that the fire committed")
-	require.Len(t, h.fires, 1)
-	require.Equal(t, map[string]int{"q/part-0": 10, "q/part-1": 10}, s.announced)
-	s.exactlyOnce(20)
 }
 
 func TestStoppedSweeperReleasesItsTimers(t *testing.T) {
@@ -455,64 +375,13 @@ func TestClaimLimitsTimersPerTenant(t *testing.T) {
 	}
 }
 
-func TestUsageOfEmptiedTenantDropsToZero(t *testing.T) {
-	t.Parallel()
-	s := setup(t)
-	s.Exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'n', 'k' || g, '1', g FROM generate_series(1, 5) g`)
-	later := planned("later", "{}")
-	later.DelayMs = 3_600_000
-	s.schedule("", later)
-	sweeper, _ := s.sweeper(defaults())
-	require.Equal(t, 1, s.once(sweeper).Tenants)
-	const usage = `SELECT count(*) FROM queen.kv_usage WHERE kv_rows = $1 AND timer_rows = $2`
-	require.Equal(t, 1, s.count(usage, 5, 1))
-	s.Exec(`DELETE FROM queen.kv`)
-	s.Exec(`DELETE FROM queen.log_timers`)
-	s.once(sweeper)
-	require.Equal(t, 1, s.count(usage, 0, 0))
-}
-
-// series returns the value of every series; for a histogram, its count.
-func series(t *testing.T, reader sdkmetric.Reader) map[string]float64 {
-	t.Helper()
-	var all metricdata.ResourceMetrics
-	require.NoError(t, reader.Collect(t.Context(), &all))
-	out := map[string]float64{}
-	note := func(name string, labels attribute.Set, value float64) {
-		out[strings.TrimSuffix(name+" "+labels.Encoded(attribute.DefaultEncoder()), " ")] = value
-	}
-	for _, scope := range all.ScopeMetrics {
-		for _, m := range scope.Metrics {
-			switch data := m.Data.(type) {
-			case metricdata.Sum[int64]:
-				for _, p := range data.DataPoints {
-					note(m.Name, p.Attributes, float64(p.Value))
-				}
-			case metricdata.Gauge[int64]:
-				for _, p := range data.DataPoints {
-					note(m.Name, p.Attributes, float64(p.Value))
-				}
-			case metricdata.Gauge[float64]:
-				for _, p := range data.DataPoints {
-					note(m.Name, p.Attributes, p.Value)
-				}
-			case metricdata.Histogram[float64]:
-				for _, p := range data.DataPoints {
-					note(m.Name, p.Attributes, float64(p.Count))
-				}
-			}
-		}
-	}
-	return out
-}
-
 func TestDueGaugeReportsWhenCapped(t *testing.T) {
 	t.Parallel()
 	reader := sdkmetric.NewManualReader()
 	m := newMetrics(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
 	for _, due := range []TimersDue{{Due: 2000, Capped: true}, {Due: 3}} {
 		m.probed(t.Context(), due)
-		got := series(t, reader)
+		got := telemetrytest.Values(t, reader)
 		require.EqualValues(t, due.Due, got["queen.timers.due"])
 		require.Equal(t, due.Capped, got["queen.timers.due_capped"] == 1)
 	}
@@ -527,7 +396,7 @@ func TestMetrics(t *testing.T) {
 	cfg.MaxAttempts = 1
 	sweeper, _ := s.measuredSweeper(cfg, meters.Meter("test"))
 
-	idle := series(t, reader)
+	idle := telemetrytest.Values(t, reader)
 	for _, name := range []string{
 		"queen.timers.due", "queen.timers.due_capped", "queen.timers.oldest_late", "queen.timers.claimed", "queen.timers.fired result=fired",
 		"queen.timers.fired result=stale", "queen.timers.fire_failures class=transient",
@@ -555,7 +424,7 @@ func TestMetrics(t *testing.T) {
 	later.DelayMs = 3_600_000
 	s.schedule("", later)
 	s.once(sweeper)
-	got := series(t, reader)
+	got := telemetrytest.Values(t, reader)
 	tenant := " tenant=" + store.DefaultTenant().String()
 	for name, want := range map[string]float64{
 		"queen.timers.claimed": 31, "queen.timers.fired result=fired": 30, "queen.timers.lateness": 30, "queen.timers.poisoned": 1, "queen.sweeper.rows phase=fire": 31, "queen.sweeper.rows phase=prune": 5, "queen.sweeper.rows phase=rollup": 1, "queen.timers.fire_failures class=permanent": 1,

@@ -268,14 +268,7 @@ func TestSwitchingOffEndsADrain(t *testing.T) {
 func TestUnreadableSwitchesKeepTheirValues(t *testing.T) {
 	t.Parallel()
 	inBubble(t, defaults(), func(b *bubble) {
-		b.db.set(func(f *fakeDB) {
-			f.inject = func(call string, _ int) error {
-				if call == callSwitches {
-					return errMissing
-				}
-				return nil
-			}
-		})
+		b.failing(callSwitches, errMissing)
 		b.db.add(1, 0)
 		b.start()
 		b.advance(time.Second)
@@ -303,14 +296,7 @@ func TestProbesBackOffWhileDatabaseIsDown(t *testing.T) {
 func TestPressureShrinksClaimsButKeepsFiring(t *testing.T) {
 	t.Parallel()
 	inBubble(t, defaults(), func(b *bubble) {
-		b.db.set(func(f *fakeDB) {
-			f.inject = func(call string, _ int) error {
-				if call == callFire {
-					return errDeadlock
-				}
-				return nil
-			}
-		})
+		b.failing(callFire, errDeadlock)
 		b.db.add(100, 0)
 		for range 20 {
 			_, r := b.s.pass(b.Context())
@@ -345,14 +331,7 @@ func TestAMissingProcedureSwitchesThePruneOff(t *testing.T) {
 	t.Parallel()
 	log, lines := logtest.NewRecorder()
 	inLoggedBubble(t, defaults(), log, func(b *bubble) {
-		b.db.set(func(f *fakeDB) {
-			f.inject = func(call string, _ int) error {
-				if call == callExpire {
-					return errMissing
-				}
-				return nil
-			}
-		})
+		b.failing(callExpire, errMissing)
 		b.start()
 		b.advance(time.Minute)
 		require.Len(b, b.calls(callExpire), 1)
@@ -452,14 +431,7 @@ func TestOnceReturnsErrors(t *testing.T) {
 	for _, call := range []string{callSwitches, callDue, callClaim, callFire, callMeasure, callExpire} {
 		inBubble(t, defaults(), func(b *bubble) {
 			b.db.add(1, 0)
-			b.db.set(func(f *fakeDB) {
-				f.inject = func(name string, _ int) error {
-					if name == call {
-						return errGone
-					}
-					return nil
-				}
-			})
+			b.failing(call, errGone)
 			_, err := b.s.Once(b.Context())
 			require.ErrorIs(b, err, errGone, call)
 		})

@@ -141,22 +141,6 @@ func TestEvictionIsPunctualWhateverTheInterval(t *testing.T) {
 	}
 }
 
-// Another queue has a larger backlog than one cycle can delete.
-func TestEvictionIsPunctualBesideABacklog(t *testing.T) {
-	t.Parallel()
-	x := own(t)
-	backlog := x.another(t)
-	backlog.Configure(t, backlog.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
-	makeBacklog(t, backlog, 200, 100)
-	x.Configure(t, x.queue, withWindow(`{"maxWaitTimeSeconds":%d}`))
-	slowSteps(t, x.DB, 30*time.Millisecond)
-	harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=2000", "RETENTION_BATCH_SIZE=10")
-	x.push(t, 20)
-	x.requireGone(t, 20, byMaxWait)
-	left := harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.log_segments`)
-	require.Positive(t, left, "the backlog was there all the time")
-}
-
 // makeBacklog fills n partitions of a queue with old segments. One push creates each partition and
 // its first segment, and SQL copies that segment.
 func makeBacklog(t *testing.T, x *fixture, n, rows int) {

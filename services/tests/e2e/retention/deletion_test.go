@@ -77,3 +77,15 @@ func TestTracesHaveAnOptionalMaximumAge(t *testing.T) {
 	require.Equal(t, "47", harness.Value[string](t, x.DB, left))
 	require.Equal(t, 1, harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.message_trace_names`))
 }
+
+func TestMetricsAreKeptForTheirNumberOfDays(t *testing.T) {
+	t.Parallel()
+	x := own(t)
+	x.DB.Exec(t, `INSERT INTO queen.retention_history (retention_type, executed_at)
+		SELECT 'retention', now() - make_interval(days => d) FROM generate_series(80, 99) AS d`)
+	const left = `SELECT count(*) FROM queen.retention_history`
+	x.cycle(t)
+	require.Equal(t, 10, harness.Value[int](t, x.DB, left), "those of the last 89 days")
+	x.cycle(t, "METRICS_RETENTION_DAYS=85")
+	require.Equal(t, 5, harness.Value[int](t, x.DB, left))
+}

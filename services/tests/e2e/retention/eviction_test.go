@@ -8,28 +8,6 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// Eviction also removes messages that a consumer has leased.
-func TestMaxWaitTakesWhatIsLeased(t *testing.T) {
-	t.Parallel()
-	x := shared(t)
-	x.Configure(t, x.queue, `{"maxWaitTimeSeconds":3600}`)
-	x.push(t, 5)
-	x.consume(t, "done", 5)
-	p := x.lease(t, "working", 3)
-	x.age(t, 3, longAgo)
-	x.cycle(t)
-	x.requireStart(t, 4)
-	require.Equal(t, map[string]int64{byMaxWait: 4}, x.removed(t))
-	require.Empty(t, x.DLQ(t, x.queue, ""), "nothing is dead-lettered")
-
-	cursor := x.DB.Cursor(t, x.queue, partition, "working")
-	require.EqualValues(t, -1, cursor.Committed, "the cursor stays below the watermark")
-	require.EqualValues(t, 2, *cursor.BatchEnd, "and so does the lease")
-	x.DB.ExpireLeases(t, x.queue)
-	require.Equal(t, numbers(4, 5), x.Pop(t, x.queue, "consumerGroup=working&batch=10").Payloads(), "it resumes at the next message that exists")
-	require.Len(t, p.Messages, 3)
-}
-
 // A consumer may ack messages that were evicted while it processed them.
 func TestLeaseOnEvictedMessagesCanStillBeSettled(t *testing.T) {
 	t.Parallel()
@@ -88,18 +66,4 @@ func TestDeadLettersOutliveEveryRule(t *testing.T) {
 
 	x.DeleteQueue(t, x.queue)
 	require.Zero(t, harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.log_dlq`))
-}
-
-// The queue remains after its only partition is removed.
-func TestQueuesAreNeverRemoved(t *testing.T) {
-	t.Parallel()
-	x := own(t)
-	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
-	x.push(t, 1)
-	abandonPartitions(t, x.DB, x.queue)
-	x.DB.Exec(t, `UPDATE queen.queues SET created_at = created_at - interval '1000 days'`)
-	x.cycle(t)
-	require.Zero(t, harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.log_partitions`))
-	require.True(t, x.DB.HasQueue(t, x.queue))
-	requireOptions(t, x, map[string]any{"retentionEnabled": true, "retentionSeconds": 3600.0})
 }

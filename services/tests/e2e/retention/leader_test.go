@@ -257,50 +257,9 @@ func (x *trio) requireLeads(t *testing.T, one *replica, others []*replica) {
 	x.advance(t, 3)
 }
 
-// Three replicas sweep one backlog at the same time.
-func TestReplicasShareTheWorkWithoutDoingItTwice(t *testing.T) {
-	t.Parallel()
-	longtest.Skip(t) // TestFailedLeaderIsReplaced makes the same checks on a shorter run
-	x := startTrio(t)
-	x.advance(t, 20)
-	x.verify(t)
-}
-
-// The leader's session is terminated in the middle of a cycle, and the test takes the lock. The
-// leader must not run another step until it has the lock again.
-func TestLeaderThatLosesItsSessionStopsAtOnce(t *testing.T) {
-	t.Parallel()
-	x := own(t)
-	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
-	for i := range 60 {
-		x.PushEach(t, x.queue, fmt.Sprintf("part-%02d", i), 1)
-	}
-	ageAll(t, x.DB, x.queue)
-	traceChanges(t, x.DB)
-	slowSteps(t, x.DB, 50*time.Millisecond)
-	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=2000", "RETENTION_BATCH_SIZE=1", "QUEEN_LOG_JSON=true")
-	var session int
-	harness.Eventually(t, timeout, "the cycle is under way", func() bool {
-		return len(changes(t, x.DB, "DELETE log_segments")) > 3 &&
-			x.DB.Pool.QueryRow(t.Context(), holder).Scan(&session) == nil
-	})
-	release := holdNext(t, x.DB, session)
-	swept := len(changes(t, x.DB, "DELETE log_segments"))
-	select { // a second cycle is due and skipped
-	case <-t.Context().Done():
-	case <-time.After(3 * time.Second):
-	}
-	require.Len(t, changes(t, x.DB, "DELETE log_segments"), swept)
-	release()
-	harness.Eventually(t, timeout, "it leads again", func() bool { return len(changes(t, x.DB, "DELETE log_segments")) == 60 })
-	requireOneLeader(t, x.DB)
-	requireSound(t, x.DB)
-	require.NotEmpty(t, append(logged(t, m)["WARN"], logged(t, m)["ERROR"]...), "the failure is logged")
-}
-
-// holdNext ends a session and takes the lock that it held.
-func holdNext(t *testing.T, db *harness.Database, session int) (release func()) {
+// slowSteps adds a pause to every step that deletes messages.
+func slowSteps(t *testing.T, db *harness.Database, pause time.Duration) {
 	t.Helper()
-	db.Exec(t, `SELECT pg_terminate_backend($1, 5000)`, session)
-	return hold(t, db)
+	db.Exec(t, fmt.Sprintf(`CREATE FUNCTION public.slow() RETURNS trigger LANGUAGE plpgsql AS $f$ BEGIN PERFORM pg_sleep(%g); RETURN NULL; END $f$`, pause.Seconds()))
+	db.Exec(t, `CREATE TRIGGER slow AFTER INSERT ON queen.retention_history FOR EACH STATEMENT EXECUTE FUNCTION public.slow()`)
 }

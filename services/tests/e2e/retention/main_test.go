@@ -172,13 +172,3 @@ func numbers(from, to int) []string {
 	}
 	return out
 }
-
-// requireOptions reads the queue's options and requires these among them.
-func requireOptions(t *testing.T, c *fixture, want map[string]any) {
-	t.Helper()
-	a := c.Get(t, "/api/v1/resources/queues/"+c.queue)
-	options, _ := a.Object(t)["options"].(map[string]any)
-	for name, value := range want {
-		require.Equal(t, value, options[name], "%s of %s", name, a)
-	}
-}

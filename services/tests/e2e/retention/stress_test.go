@@ -288,3 +288,17 @@ func TestPushesGoOnWhileTheirPartitionIsSwept(t *testing.T) {
 	require.Less(t, slowest, longtest.Pick(10*time.Second, 2*time.Second))
 	requireSound(t, x.DB)
 }
+
+// hold takes the leader lock in a test session, until the returned function is called.
+func hold(t *testing.T, db *harness.Database) (release func()) {
+	t.Helper()
+	conn, err := db.Pool.Acquire(t.Context())
+	require.NoError(t, err)
+	_, err = conn.Exec(t.Context(), `SELECT pg_advisory_lock($1)`, leaderLock)
+	require.NoError(t, err)
+	return func() {
+		_, err := conn.Exec(context.WithoutCancel(t.Context()), `SELECT pg_advisory_unlock($1)`, leaderLock)
+		conn.Release()
+		require.NoError(t, err)
+	}
+}

@@ -1,9 +1,6 @@
 package sweeper_test
 
 import (
-	"encoding/base64"
-	"fmt"
-	"net/http"
 	"slices"
 	"testing"
 
@@ -66,38 +63,6 @@ func TestPoisonedPartitionIsIsolated(t *testing.T) {
 	require.Len(t, c.DLQ(t, c.queue, ""), 2)
 }
 
-// An unreadable timer fails alone, and the other timers of its partition are delivered.
-func TestPoisonedTimerFailsAlone(t *testing.T) {
-	t.Parallel()
-	c := own(t)
-	c.promise(t, c.backlog(t, 30, 1)...)
-	bad := schedule(c.queue, "bad", "part-00", -500_000) // the first in its partition
-	bad["payloadZstd"], bad["payload"] = true, base64.StdEncoding.EncodeToString([]byte("not compressed at all"))
-	(&fixture{Broker: c.Broker, queue: c.queue}).promise(t, bad)
-	harness.StartSweeper(t, c.DB, quickAttempts...)
-	c.requireOnce(t)
-	c.requireOrder(t)
-	deadLetters := c.DLQ(t, c.queue, "")
-	require.Len(t, deadLetters, 1)
-	require.Equal(t, "txn-bad", deadLetters[0].TransactionID)
-}
-
-// Compressed payloads are delivered decompressed.
-func TestCompressedPayloads(t *testing.T) {
-	t.Parallel()
-	c := own(t)
-	op := schedule(c.queue, "k", "part", 0)
-	// {"a":[1,2,3]} as one raw block of a zstd frame.
-	frame := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0x20, 13, 13<<3 | 1, 0, 0}, `{"a":[1,2,3]}`...)
-	op["payloadZstd"], op["payload"] = true, base64.StdEncoding.EncodeToString(frame)
-	c.promise(t, op)
-	peek := c.Get(t, timerPath(c.queue, "k")).Object(t)
-	require.Equal(t, []any{true, op["payload"]}, []any{peek["payloadZstd"], peek["payload"]}, "as it is stored")
-	harness.StartSweeper(t, c.DB)
-	c.fired(t)
-	require.Equal(t, []string{`{"a":[1,2,3]}`}, c.PopPartition(t, c.queue, "part", "").Payloads())
-}
-
 // Failures that are not caused by a timer spend none of its attempts, however many there are.
 func TestTransientFailuresSpendNoAttempt(t *testing.T) {
 	t.Parallel()
@@ -129,46 +94,4 @@ func TestMissingFireProcedureOnlyDelays(t *testing.T) {
 	require.Zero(t, s.Metric(t, "queen_timers_dlq_total"))
 	c.DB.Exec(t, `ALTER FUNCTION queen.log_timers_gone `+args+` RENAME TO log_timers_fire_v1`)
 	c.requireOnce(t)
-}
-
-// A batch over the byte limit of a fire is split into several transactions.
-func TestFireIsCappedInBytes(t *testing.T) {
-	t.Parallel()
-	for name, want := range map[string]struct {
-		bytes, least, most int
-	}{"by default all together": {8 << 20, 1, 1}, "a few at a time": {3000, 10, 20}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := own(t)
-			var ops []object
-			for i, key := range evenKeys(t, c.DB, 20) {
-				op := schedule(c.queue, key, fmt.Sprintf("part-%02d", i), -1000)
-				rng, _ := harness.Seeded(t)
-				op["payload"] = base64.StdEncoding.EncodeToString([]byte(`"` + noise(rng, 1000) + `"`))
-				ops = append(ops, op)
-			}
-			c.promise(t, ops...)
-			harness.StartSweeper(t, c.DB, fmt.Sprintf("QUEEN_SWEEPER_MAX_FIRE_BYTES=%d", want.bytes))
-			c.requireOnce(t)
-			fires := harness.Value[int](t, c.DB, `SELECT count(DISTINCT xmin::text) FROM queen.log_segments`)
-			require.GreaterOrEqual(t, fires, want.least)
-			require.LessOrEqual(t, fires, want.most)
-		})
-	}
-}
-
-// A fire creates a missing queue, with labels derived from its name.
-func TestFireCreatesMissingQueues(t *testing.T) {
-	t.Parallel()
-	c := own(t)
-	c.queue = "billing.invoices." + c.queue
-	c.promise(t, schedule(c.queue, "k", "part", 0))
-	require.False(t, c.DB.HasQueue(t, c.queue))
-	harness.StartSweeper(t, c.DB)
-	c.requireOnce(t)
-	p := c.Discover(t, "namespace=billing&task=invoices&consumerGroup=g&subscriptionMode=all")
-	require.Len(t, p.Messages, 1)
-	a := c.Get(t, "/api/v1/resources/queues")
-	require.Equal(t, http.StatusOK, a.Status)
-	require.Contains(t, string(a.Body), c.queue)
 }

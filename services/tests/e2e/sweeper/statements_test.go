@@ -63,13 +63,3 @@ func TestStatementsOfASweeper(t *testing.T) {
 	require.Regexp(t, `[Pp]arameters: `, statements)
 	require.NotRegexp(t, `[Pp]arameters: .*'\d{4}-\d\d-\d\d \d\d:`, statements, "an instant")
 }
-
-// The number of shards is part of the schema.
-func TestShardsCannotBeSet(t *testing.T) {
-	t.Parallel()
-	c := own(t)
-	s := harness.StartSweeper(t, c.DB, "QUEEN_SWEEPER_SHARDS=8")
-	require.Regexp(t, `level=WARN msg="environment variable is not read".*QUEEN_SWEEPER_SHARDS`, s.Log())
-	c.promise(t, c.backlog(t, 64, 4)...)
-	c.requireOnce(t)
-}

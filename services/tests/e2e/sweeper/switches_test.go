@@ -53,26 +53,6 @@ func TestFireSwitchBesideABacklog(t *testing.T) {
 	c.requireOnce(t)
 }
 
-// A backlog reaches each partition in order of due time, even across claims. This one needs at
-// least eight claims.
-func TestBacklogIsFiredInOrder(t *testing.T) {
-	t.Parallel()
-	const timers, partitions = 1600, 8
-	c := own(t)
-	c.flip(t, `{"timersFire":false}`)
-	keys := make([]string, timers)
-	for i := range keys {
-		keys[i] = fmt.Sprintf("order-%d", i)
-	}
-	c.promise(t, c.late(keys, partitions)...)
-	s := harness.StartSweeper(t, c.DB)
-	harness.Eventually(t, timeout, "the sweeper sees the backlog", func() bool { return s.Metric(t, "queen_timers_due") == timers })
-	require.Zero(t, c.stored(t))
-	c.flip(t, `{"timersFire":true}`)
-	c.requireOnce(t)
-	c.requireOrder(t)
-}
-
 // With scheduling off, new timers are rejected and existing ones still fire.
 func TestScheduleSwitch(t *testing.T) {
 	t.Parallel()

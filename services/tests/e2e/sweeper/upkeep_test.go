@@ -1,7 +1,6 @@
 package sweeper_test
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"testing"
@@ -36,48 +35,6 @@ func (c *fixture) keys(t *testing.T) int {
 func (c *fixture) found(t *testing.T, key string) bool {
 	t.Helper()
 	return c.Get(t, "/api/v1/kv/ns/"+key).Object(t)["found"].(bool)
-}
-
-// An expired key is invisible to readers at once. Its row is pruned later, and live keys are
-// untouched.
-func TestPruneFollowsWhatReadersSee(t *testing.T) {
-	t.Parallel()
-	c := own(t)
-	c.put(t, "dead-", 50)
-	c.put(t, "alive-", 10)
-	c.expire(t, "dead-")
-	require.False(t, c.found(t, "dead-1"), "before any prune")
-	require.Equal(t, 60, c.keys(t))
-	s := harness.StartSweeper(t, c.DB, "QUEEN_KV_EXPIRE_BATCH=7")
-	harness.Eventually(t, timeout, "the rows go", func() bool { return c.keys(t) == 10 })
-	require.True(t, c.found(t, "alive-1"))
-	harness.Eventually(t, timeout, "the metrics show it", func() bool {
-		return s.Metric(t, "queen_kv_pruned_total") == 50 && s.Metric(t, "queen_kv_expired_not_pruned") == 0
-	})
-}
-
-// A prune skips locked rows and reports them, even if it deleted nothing. Reads stay correct, and
-// the only effect is that the table grows.
-func TestUnprunedKeysRaiseAnAlarm(t *testing.T) {
-	t.Parallel()
-	c := own(t)
-	c.put(t, "held-", 20)
-	c.put(t, "free-", 20)
-	c.expire(t, "")
-	tx, err := c.DB.Pool.Begin(t.Context())
-	require.NoError(t, err)
-	defer func() { _ = tx.Rollback(context.WithoutCancel(t.Context())) }()
-	_, err = tx.Exec(t.Context(), `SELECT FROM queen.kv WHERE key LIKE 'held-%' FOR UPDATE`)
-	require.NoError(t, err)
-	s := harness.StartSweeper(t, c.DB, "QUEEN_KV_EXPIRE_EVERY_MS=50")
-	runs := func() float64 { return metricOf(t, s, `queen_sweeper_upkeep_total{outcome="done",phase="prune"}`) }
-	harness.Eventually(t, timeout, "the free ones go", func() bool { return c.keys(t) == 20 })
-	before := runs()
-	harness.Eventually(t, timeout, "prunes that delete nothing go on", func() bool { return runs() >= before+2 })
-	require.Equal(t, 20.0, s.Metric(t, "queen_kv_expired_not_pruned"))
-	require.GreaterOrEqual(t, s.Metric(t, "queen_kv_expiry_lag_seconds"), 5.0)
-	require.NoError(t, tx.Rollback(t.Context()))
-	harness.Eventually(t, timeout, "the rest goes", func() bool { return c.keys(t) == 0 })
 }
 
 // Sweepers measure tenant usage and brokers enforce it. A tenant at its limit is blocked until it

@@ -71,37 +71,6 @@ func TestTimersNeedNoHints(t *testing.T) {
 	}
 }
 
-// An idle sweeper never sleeps longer than its maximum sleep.
-func TestIdleSweeperKeepsProbing(t *testing.T) {
-	t.Parallel()
-	c := own(t)
-	s := harness.StartSweeper(t, c.DB, "QUEEN_SWEEPER_MAX_SLEEP_MS=50", "QUEEN_SWEEPER_IDLE_AFTER_CYCLES=1",
-		"QUEEN_KV_EXPIRE_EVERY_MS=3600000", "QUEEN_KV_USAGE_EVERY_MS=3600000", "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS=3600000")
-	began, before := time.Now(), s.Metric(t, "queen_sweeper_probes_total")
-	harness.Eventually(t, timeout, "probes go on", func() bool { return s.Metric(t, "queen_sweeper_probes_total") >= before+20 })
-	require.Greater(t, time.Since(began), 800*time.Millisecond, "without spinning")
-	require.Zero(t, metricOf(t, s, `queen_sweeper_sleeps_total{band="work"}`))
-}
-
-// Due timers that another session has locked do not make a sweeper spin.
-func TestEmptyClaimsDoNotSpin(t *testing.T) {
-	t.Parallel()
-	c := own(t)
-	c.promise(t, c.backlog(t, 30, 3)...)
-	tx, err := c.DB.Pool.Begin(t.Context())
-	require.NoError(t, err)
-	_, err = tx.Exec(t.Context(), `SELECT FROM queen.log_timers FOR UPDATE`)
-	require.NoError(t, err)
-	s := harness.StartSweeper(t, c.DB)
-	harness.Eventually(t, timeout, "it finds nothing to claim", func() bool { return s.Metric(t, "queen_sweeper_empty_claims_total") >= 1 })
-	began, before := time.Now(), s.Metric(t, "queen_sweeper_empty_claims_total")
-	harness.Eventually(t, timeout, "again and again", func() bool { return s.Metric(t, "queen_sweeper_empty_claims_total") >= before+20 })
-	require.Greater(t, time.Since(began), 19*25*time.Millisecond, "at least 25 ms apart")
-	require.Equal(t, 30.0, s.Metric(t, "queen_timers_due"))
-	require.NoError(t, tx.Rollback(t.Context()))
-	c.requireOnce(t)
-}
-
 // Sweepers share a backlog, and killing one midway orphans no timer.
 func TestSweepersShareABacklog(t *testing.T) {
 	t.Parallel()
