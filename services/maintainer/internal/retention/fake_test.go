@@ -492,9 +492,9 @@ func (s *fakeSession) NextEviction(ctx context.Context) (next *time.Duration, er
 	return next, nil
 }
 
-func (s *fakeSession) Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (Forecast, error) {
+func (s *fakeSession) Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (Step, error) {
 	if err := s.enter(ctx, "Forecast", pid); err != nil {
-		return Forecast{}, err
+		return Step{}, err
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
@@ -502,7 +502,7 @@ func (s *fakeSession) Forecast(ctx context.Context, pid uuid.UUID, all, complete
 	n := cut(l.segments, len(l.segments), func(i int, at time.Time) bool {
 		return all != nil && at.Before(*all) || completed != nil && at.Before(*completed) && i < l.consumed
 	})
-	return Forecast{Segments: int64(n), Messages: 10 * int64(n), Bytes: 100 * int64(n)}, nil
+	return Step{Deleted: int64(n), Messages: 10 * int64(n), Bytes: 100 * int64(n)}, nil
 }
 
 func (s *fakeSession) ForecastTxns(ctx context.Context, pid uuid.UUID, cutoff time.Time) (int64, error) {

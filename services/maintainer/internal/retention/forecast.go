@@ -139,7 +139,7 @@ func (f *forecast) queue(ctx context.Context, partitions *partitionPhase, q Queu
 }
 
 func (f *forecast) retained(ctx context.Context, q QueuePlan, partition uuid.UUID) (Step, error) {
-	return f.segments(ctx, partition, q.All, q.Completed)
+	return f.session.Forecast(ctx, partition, q.All, q.Completed)
 }
 
 func (f *forecast) purged(ctx context.Context, q QueuePlan, partition uuid.UUID) (Step, error) {
@@ -150,19 +150,14 @@ func (f *forecast) purged(ctx context.Context, q QueuePlan, partition uuid.UUID)
 // evicted forecasts the eviction of one partition. It subtracts what retention would delete first,
 // because both delete from the start of the partition.
 func (f *forecast) evicted(ctx context.Context, q QueuePlan, partition uuid.UUID) (Step, error) {
-	all, err := f.segments(ctx, partition, q.MaxWait, nil)
+	all, err := f.session.Forecast(ctx, partition, q.MaxWait, nil)
 	if err != nil || q.All == nil && q.Completed == nil {
 		return all, err
 	}
-	before, err := f.segments(ctx, partition, q.All, q.Completed)
+	before, err := f.session.Forecast(ctx, partition, q.All, q.Completed)
 	return Step{
 		Deleted:  max(0, all.Deleted-before.Deleted),
 		Messages: max(0, all.Messages-before.Messages),
 		Bytes:    max(0, all.Bytes-before.Bytes),
 	}, err
-}
-
-func (f *forecast) segments(ctx context.Context, partition uuid.UUID, all, completed *time.Time) (Step, error) {
-	c, err := f.session.Forecast(ctx, partition, all, completed)
-	return Step{Deleted: c.Segments, Messages: c.Messages, Bytes: c.Bytes}, err
 }

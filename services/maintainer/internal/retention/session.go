@@ -32,7 +32,7 @@ type session interface {
 	SharedTxnsStep(ctx context.Context, pids []uuid.UUID, cutoff time.Time, rows int) (SharedStep, error)
 	SharedEvictStep(ctx context.Context, queue uuid.UUID, pids []uuid.UUID, cutoff time.Time, rows int) (SharedStep, error)
 	NextEviction(ctx context.Context) (*time.Duration, error)
-	Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (Forecast, error)
+	Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (Step, error)
 	ForecastTxns(ctx context.Context, pid uuid.UUID, cutoff time.Time) (int64, error)
 	ForecastCleanup(ctx context.Context, cutoff time.Time, after PartitionKey, rows int) (Cleanup, error)
 	ForecastMetrics(ctx context.Context, cutoff time.Time) (int64, error)

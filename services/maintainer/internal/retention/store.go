@@ -151,26 +151,12 @@ func (m *Session) ForecastTraces(ctx context.Context, cutoff time.Time) (rows in
 	return rows, err
 }
 
-// Forecast is the amount that retention would delete from a partition.
-type Forecast struct {
-	Segments, Messages, Bytes int64
-	Rule                      string // the rule's name in retention_history; empty if nothing would be deleted
-}
-
 // Forecast returns how much retention would delete from a partition, without locking it
-// (log_retention_forecast_v1).
-func (m *Session) Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (Forecast, error) {
-	var f Forecast
-	var rule *string
-	err := m.row(ctx, "forecast", `SELECT r_segments, r_messages, r_bytes, r_rule FROM queen.log_retention_forecast_v1($1, $2, $3)`,
-		[]any{pid, all, completed}, &f.Segments, &f.Messages, &f.Bytes, &rule)
-	if err != nil {
-		return Forecast{}, err
-	}
-	if rule != nil {
-		f.Rule = *rule
-	}
-	return f, nil
+// (log_retention_forecast_v1). Only the counts of the Step are set.
+func (m *Session) Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (s Step, err error) {
+	err = m.row(ctx, "forecast", `SELECT r_segments, r_messages, r_bytes FROM queen.log_retention_forecast_v1($1, $2, $3)`,
+		[]any{pid, all, completed}, &s.Deleted, &s.Messages, &s.Bytes)
+	return s, err
 }
 
 // ForecastTxns returns how many sidecar rows a purge would delete from a partition

@@ -23,11 +23,15 @@ func TestRetentionForecastMatchesSteps(t *testing.T) {
 		f, err := b.m.Forecast(t.Context(), pid, rules.all, rules.completed)
 		require.NoError(t, err)
 		b.Undone(func(ctx context.Context, tx pgx.Tx) {
-			var got retention.Forecast
+			var got retention.Step
+			var rule, forecastRule string
+			require.NoError(t, tx.QueryRow(ctx, `SELECT coalesce(r_rule, '') FROM queen.log_retention_forecast_v1($1, $2, $3)`,
+				pid, rules.all, rules.completed).Scan(&forecastRule))
 			require.NoError(t, tx.QueryRow(ctx, `WITH s AS MATERIALIZED (SELECT queen.log_retention_step_v1($1, $2, $3, 1000) AS r)
 				SELECT (r ->> 'deleted')::bigint, (r ->> 'messages')::bigint, (r ->> 'bytes')::bigint FROM s`,
-				pid, rules.all, rules.completed).Scan(&got.Segments, &got.Messages, &got.Bytes))
-			require.NoError(t, tx.QueryRow(ctx, `SELECT coalesce(max(retention_type), '') FROM queen.retention_history`).Scan(&got.Rule))
+				pid, rules.all, rules.completed).Scan(&got.Deleted, &got.Messages, &got.Bytes))
+			require.NoError(t, tx.QueryRow(ctx, `SELECT coalesce(max(retention_type), '') FROM queen.retention_history`).Scan(&rule))
+			require.Equal(t, rule, forecastRule)
 			require.Equal(t, got, f)
 		})
 	}

@@ -94,7 +94,7 @@ func assemble(w *worker.Worker, cfg *config.Config, counters *collector.Counters
 	}
 	w.Tell(sweeper.Rates)
 	firer := schedules.New(schedules.Deps{
-		Store: schedules.Database{DB: w.DB()}, Log: log.With(slog.String(logging.KeyComponent, "schedules")), Meter: w.Meter("schedules"),
+		DB: w.DB(), Log: log.With(slog.String(logging.KeyComponent, "schedules")), Meter: w.Meter("schedules"),
 	})
 	mover, err := staging.New(cfg.Sweeper.Staging, staging.Deps{
 		DB: w.DB(), Packer: packer, Keys: cfg.Postgres.Keys, FireDue: firer.FireDue, Announce: peers.pushed, Counters: counters,

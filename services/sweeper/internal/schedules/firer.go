@@ -16,6 +16,7 @@ import (
 	"github.com/queenmq/queen/services/internal/cron"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/telemetry"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -26,21 +27,17 @@ const (
 	stepBytes = 16 << 20
 )
 
-// Store is Database, or the fake of a test.
-type Store interface {
-	FireSchedules(ctx context.Context, now time.Time, limit int, plan func([]DueSchedule) []ScheduleFire) error
-}
-
 // Deps are the dependencies of a Firer.
 type Deps struct {
-	Store Store
+	DB    *pgdb.DB
 	Log   *slog.Logger
 	Meter metric.Meter
 }
 
 // Firer fires schedules. Any number of them may run on one database.
 type Firer struct {
-	store   Store
+	db      Database
+	now     time.Time // zero for the database's time, except in tests
 	log     *slog.Logger
 	metrics *metrics
 	quiet   logging.Quiet
@@ -48,7 +45,7 @@ type Firer struct {
 
 // New builds a Firer.
 func New(deps Deps) *Firer {
-	return &Firer{store: deps.Store, log: deps.Log, metrics: newMetrics(deps.Meter)}
+	return &Firer{db: Database{deps.DB}, log: deps.Log, metrics: newMetrics(deps.Meter)}
 }
 
 // FireDue runs one bounded step and returns how many schedules it fired, and how many it could not fire
@@ -58,7 +55,7 @@ func (f *Firer) FireDue(ctx context.Context) (fired, postponed int, err error) {
 		due   []DueSchedule
 		fires []ScheduleFire
 	)
-	err = f.store.FireSchedules(ctx, time.Time{}, stepRows, func(locked []DueSchedule) []ScheduleFire {
+	err = f.db.FireSchedules(ctx, f.now, stepRows, func(locked []DueSchedule) []ScheduleFire {
 		due, fires = locked, plan(locked)
 		return fires
 	})

@@ -30,7 +30,6 @@ type fixture struct {
 	db    *pgdb.DB
 	firer *Firer
 	log   *logtest.Recorder
-	now   time.Time // zero for the real time
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -38,12 +37,8 @@ func newFixture(t *testing.T) *fixture {
 	db := pgtest.New(t)
 	log, recorder := logtest.NewRecorder()
 	f := &fixture{T: t, db: db, log: recorder}
-	f.firer = New(Deps{Store: f, Log: log, Meter: noop.NewMeterProvider().Meter("")})
+	f.firer = New(Deps{DB: db, Log: log, Meter: noop.NewMeterProvider().Meter("")})
 	return f
-}
-
-func (f *fixture) FireSchedules(ctx context.Context, _ time.Time, limit int, plan func([]DueSchedule) []ScheduleFire) error {
-	return Database{f.db}.FireSchedules(ctx, f.now, limit, plan)
 }
 
 // lines returns the one text column of a statement.
@@ -69,9 +64,9 @@ func (f *fixture) add(query string, args ...any) {
 // fireAt runs one step at a time in RFC 3339, or at the real time for "".
 func (f *fixture) fireAt(now string) int {
 	f.Helper()
-	f.now = time.Time{}
+	f.firer.now = time.Time{}
 	if now != "" {
-		require.NoError(f, f.now.UnmarshalText([]byte(now)))
+		require.NoError(f, f.firer.now.UnmarshalText([]byte(now)))
 	}
 	fired, _, err := f.firer.FireDue(f.Context())
 	require.NoError(f, err)

@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/sweeper/internal/sharding"
 )
 
@@ -81,20 +82,12 @@ func (s *Sweeper) drain(ctx context.Context) *drain {
 // withGrace returns a context that is cancelled a grace period after ctx.
 func withGrace(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
 	out, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	var timer *time.Timer
-	var mu sync.Mutex // protects timer
 	stop := context.AfterFunc(ctx, func() {
-		mu.Lock()
-		defer mu.Unlock()
-		timer = time.AfterFunc(grace, cancel)
+		lifecycle.Sleep(out, grace)
+		cancel()
 	})
 	return out, func() {
 		stop()
-		mu.Lock()
-		defer mu.Unlock()
-		if timer != nil {
-			timer.Stop()
-		}
 		cancel()
 	}
 }
