@@ -220,6 +220,7 @@ linters:
             - "!**/services/internal/sqlcall/**"
             - "!**/services/internal/store/**"
             - "!**/services/internal/testing/pgtest/**"
+            - "!**/services/internal/testing/sqltest/**"
             - "!**/services/internal/pglocal/**"
             - "!**/services/internal/boot/store.go"
             - "!**/services/**/store.go"

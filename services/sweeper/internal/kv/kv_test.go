@@ -66,23 +66,23 @@ func (f *table) call(ctx context.Context, name string) error {
 	return err
 }
 
-func (f *table) KVExpire(ctx context.Context, _ []int16, rows int) (kv.KVExpired, error) {
+func (f *table) KVExpire(ctx context.Context, _ []int16, rows int) (kv.Expired, error) {
 	if err := f.call(ctx, "expire"); err != nil {
-		return kv.KVExpired{}, err
+		return kv.Expired{}, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.asked = append(f.asked, rows)
 	n := min(f.expired-f.held, rows)
 	f.expired -= n
-	return kv.KVExpired{
+	return kv.Expired{
 		Deleted: n, Done: n < rows, Unpruned: f.expired, Capped: f.expired >= 8*rows, Lag: time.Duration(f.expired) * time.Second,
 	}, nil
 }
 
-func (f *table) KVMeasure(ctx context.Context, _ []int16, _ int) (out kv.KVUsage, err error) {
+func (f *table) KVMeasure(ctx context.Context, _ []int16, _ int) (out kv.Usage, err error) {
 	for i := range f.tenants {
-		out.Tenants = append(out.Tenants, kv.KVTenantUsage{Tenant: uuid.UUID{0: byte(i >> 8), 1: byte(i)}, KVRows: 1})
+		out.Tenants = append(out.Tenants, kv.TenantUsage{Tenant: uuid.UUID{0: byte(i >> 8), 1: byte(i)}, KVRows: 1})
 	}
 	return out, f.call(ctx, "measure")
 }

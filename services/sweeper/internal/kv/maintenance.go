@@ -56,8 +56,8 @@ type Idle struct {
 
 // Store is Database, or the fake of a test.
 type Store interface {
-	KVExpire(ctx context.Context, shards []int16, rows int) (KVExpired, error)
-	KVMeasure(ctx context.Context, shards []int16, tenants int) (KVUsage, error)
+	KVExpire(ctx context.Context, shards []int16, rows int) (Expired, error)
+	KVMeasure(ctx context.Context, shards []int16, tenants int) (Usage, error)
 	SweepTables(ctx context.Context) ([]TableSize, error)
 }
 
@@ -171,8 +171,8 @@ func (u *Maintenance) Wait() { u.stopped.Wait() }
 
 // Result is the result of Once.
 type Result struct {
-	Expired KVExpired // Deleted is the sum of all calls
-	Usage   KVUsage
+	Expired Expired // Deleted is the sum of all calls
+	Usage   Usage
 }
 
 // Once measures and prunes immediately, ignoring the schedules. It runs to completion or until ctx
@@ -223,14 +223,14 @@ func (u *Maintenance) shouldRun(ctx context.Context, p *task, now time.Time, she
 
 // expire prunes until no expired key is left or limit has passed; 0 means no limit. It stops after
 // a call that deletes less than a full batch or nothing, because any remaining keys are locked.
-func (u *Maintenance) expire(ctx context.Context, shards []int16, limit time.Duration) (out KVExpired, err error) {
+func (u *Maintenance) expire(ctx context.Context, shards []int16, limit time.Duration) (out Expired, err error) {
 	ctx, span := u.tracer.Start(ctx, "keys prune")
 	defer span.End()
 	began, sum := time.Now(), 0
 	for more := true; more; {
 		if out, err = u.db.KVExpire(ctx, shards, u.cfg.ExpireBatch); err != nil {
 			u.found = true // assume that there is work, since the result is unknown
-			return KVExpired{Deleted: sum}, u.failed(ctx, &u.prune, err)
+			return Expired{Deleted: sum}, u.failed(ctx, &u.prune, err)
 		}
 		u.metrics.expired(ctx, out)
 		u.phases.Rows(ctx, phases.Prune, out.Deleted)
@@ -258,7 +258,7 @@ func (u *Maintenance) run(ctx context.Context, shards []int16, rollup, prune boo
 }
 
 // measure records the usage of all tenants and the sizes of the tables.
-func (u *Maintenance) measure(ctx context.Context, shards []int16) (KVUsage, error) {
+func (u *Maintenance) measure(ctx context.Context, shards []int16) (Usage, error) {
 	ctx, span := u.tracer.Start(ctx, "keys rollup")
 	defer span.End()
 	began := time.Now()

@@ -26,7 +26,7 @@ type metrics struct {
 
 	// mu protects the results of the last rollup, below.
 	mu      sync.Mutex
-	tenants []KVTenantUsage
+	tenants []TenantUsage
 	known   int // number of tenants with keys or timers
 	sampled bool
 	tables  []TableSize
@@ -100,14 +100,14 @@ func (m *metrics) usageGauges(g *meters.Group) {
 	})
 }
 
-func (m *metrics) expired(ctx context.Context, e KVExpired) {
+func (m *metrics) expired(ctx context.Context, e Expired) {
 	m.pruned.Add(ctx, int64(e.Deleted))
 	m.unpruned.Store(int64(e.Unpruned))
 	m.capped.Store(e.Capped)
 	m.lag.Store(int64(e.Lag))
 }
 
-func (m *metrics) measured(u KVUsage) {
+func (m *metrics) measured(u Usage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.known = 0

@@ -13,8 +13,8 @@ import (
 // Database makes the database calls of key maintenance. It is safe for concurrent use.
 type Database struct{ DB *pgdb.DB }
 
-// KVExpired is the result of one KVExpire call.
-type KVExpired struct {
+// Expired is the result of one KVExpire call.
+type Expired struct {
 	Deleted  int
 	Done     bool          // fewer rows than the limit were found
 	Unpruned int           // expired rows that remain
@@ -24,7 +24,7 @@ type KVExpired struct {
 
 // KVExpire deletes up to rows expired keys, or 1000 if rows is not positive (kv_expire_step_v1). It
 // skips locked rows.
-func (d Database) KVExpire(ctx context.Context, shards []int16, rows int) (KVExpired, error) {
+func (d Database) KVExpire(ctx context.Context, shards []int16, rows int) (Expired, error) {
 	var out struct {
 		Deleted        int   `json:"deleted"`
 		Done           bool  `json:"done"`
@@ -33,22 +33,22 @@ func (d Database) KVExpire(ctx context.Context, shards []int16, rows int) (KVExp
 		LagMs          int64 `json:"lagMs"`
 	}
 	err := sqlcall.ForAll(d.DB).Decode(ctx, "prune keys", &out, `SELECT queen.kv_expire_step_v1($1, NULL, $2)`, shards, rows)
-	return KVExpired{
+	return Expired{
 		Deleted: out.Deleted, Done: out.Done, Unpruned: out.Unpruned, Capped: out.UnprunedCapped, Lag: time.Duration(out.LagMs) * time.Millisecond,
 	}, err
 }
 
-// KVUsage is the usage of all tenants, largest first.
-type KVUsage struct {
-	Tenants []KVTenantUsage `json:"tenants"`
+// Usage is the usage of all tenants, largest first.
+type Usage struct {
+	Tenants []TenantUsage `json:"tenants"`
 	// Sampled reports that the numbers were measured on a sample and multiplied by Scale.
 	Sampled bool    `json:"sampled"`
 	Scale   float64 `json:"scale"`
 }
 
-// KVTenantUsage is the usage of one tenant. The ratios are fractions of its quota, or 0 if it has
+// TenantUsage is the usage of one tenant. The ratios are fractions of its quota, or 0 if it has
 // none.
-type KVTenantUsage struct {
+type TenantUsage struct {
 	Tenant          uuid.UUID  `json:"tenant"`
 	KVRows          int64      `json:"kvRows"`
 	KVBytes         int64      `json:"kvBytes"`
@@ -61,8 +61,8 @@ type KVTenantUsage struct {
 
 // KVMeasure measures and stores the usage of all tenants (kv_usage_step_v1). The result lists at
 // most tenants of them.
-func (d Database) KVMeasure(ctx context.Context, shards []int16, tenants int) (KVUsage, error) {
-	var usage KVUsage
+func (d Database) KVMeasure(ctx context.Context, shards []int16, tenants int) (Usage, error) {
+	var usage Usage
 	err := sqlcall.ForAll(d.DB).Decode(ctx, "measure usage", &usage, `SELECT queen.kv_usage_step_v1($1, NULL, $2)`, shards, tenants)
 	return usage, err
 }

@@ -23,7 +23,7 @@ func setup(t *testing.T) *bench {
 	return &bench{b, kv.Database{DB: b.DB}}
 }
 
-func (b *bench) prune(rows int) kv.KVExpired {
+func (b *bench) prune(rows int) kv.Expired {
 	b.T.Helper()
 	out, err := b.calls.KVExpire(b.T.Context(), sharding.From(0), rows)
 	require.NoError(b.T, err)
@@ -40,7 +40,7 @@ func (b *bench) dead(n int) {
 func TestKVPrune(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	require.Equal(t, kv.KVExpired{Done: true}, b.prune(10), "nothing at all")
+	require.Equal(t, kv.Expired{Done: true}, b.prune(10), "nothing at all")
 	b.Exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at) VALUES ('n', 'live', '1', 1, NULL), ('n', 'ttl', '1', 1, now() + INTERVAL '1 hour')`)
 	b.dead(25)
 	first := b.prune(10)
@@ -97,7 +97,7 @@ func TestKVPruneSkipsLockedRows(t *testing.T) {
 		require.Equal(t, []any{2, true, 1}, []any{out.Deleted, out.Done, out.Unpruned}, "the held one is counted")
 		require.Greater(t, out.Lag, time.Minute)
 	})
-	require.Equal(t, kv.KVExpired{Done: true}, b.prune(10))
+	require.Equal(t, kv.Expired{Done: true}, b.prune(10))
 	require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.kv WHERE key = 'dead2'`))
 }
 
@@ -151,7 +151,7 @@ func sweepStepsReadLittle(t *testing.T, whileEmpty string) {
 	}
 }
 
-func (b *bench) usageNow(tenants int) kv.KVUsage {
+func (b *bench) usageNow(tenants int) kv.Usage {
 	b.T.Helper()
 	usage, err := b.calls.KVMeasure(b.T.Context(), sharding.From(5), tenants)
 	require.NoError(b.T, err)
@@ -161,7 +161,7 @@ func (b *bench) usageNow(tenants int) kv.KVUsage {
 func TestKVUsage(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	require.Equal(t, kv.KVUsage{Tenants: []kv.KVTenantUsage{}, Scale: 1}, b.usageNow(0))
+	require.Equal(t, kv.Usage{Tenants: []kv.TenantUsage{}, Scale: 1}, b.usageNow(0))
 
 	one, two, three := uuid.UUID{15: 11}, uuid.UUID{15: 12}, uuid.UUID{15: 13}
 	b.Exec(`INSERT INTO queen.kv (tenant_id, namespace, key, value, version, expires_at) SELECT $1, 'n', 'k' || g, to_jsonb(repeat('x', 100)), g,
@@ -176,8 +176,8 @@ func TestKVUsage(t *testing.T) {
 	require.False(t, usage.Sampled)
 	require.Len(t, usage.Tenants, 3)
 	oldest := time.Date(2030, 1, 1, 0, 0, 1, 0, time.UTC)
-	require.Equal(t, kv.KVTenantUsage{Tenant: one, KVRows: 20, KVBytes: bytes, KVQuotaRatio: 0.3333}, usage.Tenants[0], "live keys; rows count before bytes")
-	require.Equal(t, kv.KVTenantUsage{Tenant: two, TimerRows: 5, TimerBytes: 10, TimerOldest: &oldest}, usage.Tenants[1], "a quota that is switched off")
+	require.Equal(t, kv.TenantUsage{Tenant: one, KVRows: 20, KVBytes: bytes, KVQuotaRatio: 0.3333}, usage.Tenants[0], "live keys; rows count before bytes")
+	require.Equal(t, kv.TenantUsage{Tenant: two, TimerRows: 5, TimerBytes: 10, TimerOldest: &oldest}, usage.Tenants[1], "a quota that is switched off")
 	require.Equal(t, one, b.usageNow(1).Tenants[0].Tenant, "the largest")
 	require.Len(t, b.usageNow(1).Tenants, 1)
 	require.InDelta(t, float64(small)/30, usage.Tenants[2].KVQuotaRatio, 0.0001, "bytes where rows are not limited")
@@ -186,7 +186,7 @@ func TestKVUsage(t *testing.T) {
 	b.Exec(`DELETE FROM queen.kv`)
 	b.Exec(`DELETE FROM queen.log_timers`)
 	empty := b.usageNow(10)
-	require.Equal(t, []kv.KVTenantUsage{{Tenant: one}, {Tenant: two}, {Tenant: three}}, empty.Tenants, "who has emptied itself")
+	require.Equal(t, []kv.TenantUsage{{Tenant: one}, {Tenant: two}, {Tenant: three}}, empty.Tenants, "who has emptied itself")
 	require.EqualValues(t, 3, b.Count(`SELECT count(*) FROM queen.kv_usage WHERE kv_rows = 0 AND kv_bytes = 0 AND timer_rows = 0 AND timer_bytes = 0 AND timer_oldest IS NULL`))
 }
 

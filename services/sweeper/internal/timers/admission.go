@@ -11,10 +11,10 @@ import (
 
 // database is Database, or the fake of a test.
 type database interface {
-	TimersDue(ctx context.Context, shards []int16, limit int) (TimersDue, error)
+	TimersDue(ctx context.Context, shards []int16, limit int) (Due, error)
 	TimersClaim(ctx context.Context, c TimerClaim) ([]ClaimedTimer, error)
 	TimersFire(ctx context.Context, segs []FireSegment) ([]FireResult, error)
-	TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailure) (TimersFailed, error)
+	TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailure) (Failed, error)
 	TimerDeadLetter(ctx context.Context, l TimerLetter, minAttempts int) (bool, error)
 	TimersResume(ctx context.Context, within time.Duration) error
 	OthersAtWork(ctx context.Context) (bool, error)
@@ -47,8 +47,8 @@ func admitted[T any](ctx context.Context, a *admission, call func() (T, error)) 
 	return call()
 }
 
-func (a *admission) TimersDue(ctx context.Context, shards []int16, limit int) (TimersDue, error) {
-	return admitted(ctx, a, func() (TimersDue, error) { return a.db.TimersDue(ctx, shards, limit) })
+func (a *admission) TimersDue(ctx context.Context, shards []int16, limit int) (Due, error) {
+	return admitted(ctx, a, func() (Due, error) { return a.db.TimersDue(ctx, shards, limit) })
 }
 
 func (a *admission) TimersClaim(ctx context.Context, c TimerClaim) ([]ClaimedTimer, error) {
@@ -59,8 +59,8 @@ func (a *admission) TimersFire(ctx context.Context, segs []FireSegment) ([]FireR
 	return admitted(ctx, a, func() ([]FireResult, error) { return a.db.TimersFire(ctx, segs) })
 }
 
-func (a *admission) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailure) (TimersFailed, error) {
-	return admitted(ctx, a, func() (TimersFailed, error) { return a.db.TimersFail(ctx, timers, f) })
+func (a *admission) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailure) (Failed, error) {
+	return admitted(ctx, a, func() (Failed, error) { return a.db.TimersFail(ctx, timers, f) })
 }
 
 func (a *admission) TimerDeadLetter(ctx context.Context, l TimerLetter, minAttempts int) (bool, error) {
@@ -80,12 +80,12 @@ func (a *admission) FireEnabled(ctx context.Context) (bool, error) {
 	return admitted(ctx, a, func() (bool, error) { return a.db.FireEnabled(ctx) })
 }
 
-func (a *admission) KVExpire(ctx context.Context, shards []int16, rows int) (kv.KVExpired, error) {
-	return admitted(ctx, a, func() (kv.KVExpired, error) { return a.keys.KVExpire(ctx, shards, rows) })
+func (a *admission) KVExpire(ctx context.Context, shards []int16, rows int) (kv.Expired, error) {
+	return admitted(ctx, a, func() (kv.Expired, error) { return a.keys.KVExpire(ctx, shards, rows) })
 }
 
-func (a *admission) KVMeasure(ctx context.Context, shards []int16, tenants int) (kv.KVUsage, error) {
-	return admitted(ctx, a, func() (kv.KVUsage, error) { return a.keys.KVMeasure(ctx, shards, tenants) })
+func (a *admission) KVMeasure(ctx context.Context, shards []int16, tenants int) (kv.Usage, error) {
+	return admitted(ctx, a, func() (kv.Usage, error) { return a.keys.KVMeasure(ctx, shards, tenants) })
 }
 
 func (a *admission) SweepTables(ctx context.Context) ([]kv.TableSize, error) {

@@ -35,7 +35,7 @@ type hooked struct {
 	fires  []int // blob bytes of each fire
 }
 
-func (h *hooked) TimersDue(ctx context.Context, shards []int16, limit int) (TimersDue, error) {
+func (h *hooked) TimersDue(ctx context.Context, shards []int16, limit int) (Due, error) {
 	h.mu.Lock()
 	h.probes = append(h.probes, time.Now())
 	h.mu.Unlock()
@@ -379,7 +379,7 @@ func TestDueGaugeReportsWhenCapped(t *testing.T) {
 	t.Parallel()
 	reader := sdkmetric.NewManualReader()
 	m := newMetrics(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
-	for _, due := range []TimersDue{{Due: 2000, Capped: true}, {Due: 3}} {
+	for _, due := range []Due{{Due: 2000, Capped: true}, {Due: 3}} {
 		m.probed(t.Context(), due)
 		got := telemetrytest.Values(t, reader)
 		require.EqualValues(t, due.Due, got["queen.timers.due"])

@@ -93,7 +93,7 @@ func (d *drain) countAttempt(ctx context.Context, timers []*claimedTimer, err er
 // transient errors, because the fault that broke the fire's connection often breaks this one too,
 // and the timers would otherwise wait for a long lease to expire. It uses its own timeout, since
 // ctx may already be cancelled.
-func (d *drain) release(ctx context.Context, timers []*claimedTimer, f TimerFailure) (out TimersFailed, ok bool) {
+func (d *drain) release(ctx context.Context, timers []*claimedTimer, f TimerFailure) (out Failed, ok bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ReleaseTimeout)
 	defer cancel()
 	keys := make([]HeldTimer, len(timers))

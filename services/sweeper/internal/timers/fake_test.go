@@ -131,13 +131,13 @@ func (f *fakeDB) add(n int, in time.Duration) {
 	}
 }
 
-func (f *fakeDB) TimersDue(ctx context.Context, _ []int16, limit int) (TimersDue, error) {
+func (f *fakeDB) TimersDue(ctx context.Context, _ []int16, limit int) (Due, error) {
 	if err := f.begin(ctx, callDue, limit); err != nil {
-		return TimersDue{}, err
+		return Due{}, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	out := TimersDue{Now: f.now()}
+	out := Due{Now: f.now()}
 	for _, t := range f.timers {
 		in := t.visible().Sub(out.Now)
 		if in <= 0 {
@@ -207,7 +207,7 @@ func (f *fakeDB) rows(keys []string, tokens []uuid.UUID) map[*fakeTimer]bool {
 	return out
 }
 
-func (f *fakeDB) TimersFail(ctx context.Context, timers []HeldTimer, why TimerFailure) (out TimersFailed, err error) {
+func (f *fakeDB) TimersFail(ctx context.Context, timers []HeldTimer, why TimerFailure) (out Failed, err error) {
 	if err := f.begin(ctx, callFail, len(timers)); err != nil {
 		return out, err
 	}
@@ -276,19 +276,19 @@ func (f *fakeDB) FireEnabled(ctx context.Context) (bool, error) {
 	return !f.fireOff, nil
 }
 
-func (f *fakeDB) KVExpire(ctx context.Context, _ []int16, rows int) (kv.KVExpired, error) {
+func (f *fakeDB) KVExpire(ctx context.Context, _ []int16, rows int) (kv.Expired, error) {
 	if err := f.begin(ctx, callExpire, rows); err != nil {
-		return kv.KVExpired{}, err
+		return kv.Expired{}, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := min(f.expired, rows)
 	f.expired -= n
-	return kv.KVExpired{Deleted: n, Done: n < rows, Unpruned: f.expired}, nil
+	return kv.Expired{Deleted: n, Done: n < rows, Unpruned: f.expired}, nil
 }
 
-func (f *fakeDB) KVMeasure(ctx context.Context, _ []int16, tenants int) (kv.KVUsage, error) {
-	return kv.KVUsage{}, f.begin(ctx, callMeasure, tenants)
+func (f *fakeDB) KVMeasure(ctx context.Context, _ []int16, tenants int) (kv.Usage, error) {
+	return kv.Usage{}, f.begin(ctx, callMeasure, tenants)
 }
 
 func (f *fakeDB) SweepTables(ctx context.Context) ([]kv.TableSize, error) {

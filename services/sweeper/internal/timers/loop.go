@@ -70,10 +70,10 @@ func (s *Sweeper) drainOutcome(d *drain) outcome {
 }
 
 // probe reads how many timers are due, and when the next one is.
-func (s *Sweeper) probe(ctx context.Context) (TimersDue, error) {
+func (s *Sweeper) probe(ctx context.Context) (Due, error) {
 	s.hints.wakeup.probing()
 	if err := s.resume(ctx); err != nil {
-		return TimersDue{}, err
+		return Due{}, err
 	}
 	due, err := s.db.TimersDue(ctx, sharding.From(s.first), dueCap)
 	if err != nil {

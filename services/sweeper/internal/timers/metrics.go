@@ -73,7 +73,7 @@ func (m *metrics) gauges(meter metric.Meter) {
 		func() float64 { return float64(m.lastSleep.Load()) / float64(time.Millisecond) })
 }
 
-func (m *metrics) probed(ctx context.Context, due TimersDue) {
+func (m *metrics) probed(ctx context.Context, due Due) {
 	m.probes.Add(ctx, 1)
 	m.dueNow.Store(int64(due.Due))
 	m.dueCapped.Store(due.Capped)

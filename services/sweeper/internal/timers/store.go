@@ -17,8 +17,8 @@ import (
 // Database makes the database calls of a Sweeper. It is safe for concurrent use.
 type Database struct{ DB *pgdb.DB }
 
-// TimersDue describes when the next timer is due and how many are due now.
-type TimersDue struct {
+// Due describes when the next timer is due and how many are due now.
+type Due struct {
 	Now time.Time // the database clock
 	// Next is the time until the next timer is due. It is negative if that timer is late, and nil
 	// if there is none.
@@ -30,7 +30,7 @@ type TimersDue struct {
 
 // TimersDue returns when the next timer in the shards is due, and counts due timers up to limit
 // (log_timers_due_v1).
-func (d Database) TimersDue(ctx context.Context, shards []int16, limit int) (TimersDue, error) {
+func (d Database) TimersDue(ctx context.Context, shards []int16, limit int) (Due, error) {
 	var result struct {
 		Now       time.Time `json:"now"`
 		NextInMs  *int64    `json:"nextInMs"`
@@ -39,7 +39,7 @@ func (d Database) TimersDue(ctx context.Context, shards []int16, limit int) (Tim
 		LateMs    int64     `json:"lateMs"`
 	}
 	err := sqlcall.ForAll(d.DB).Decode(ctx, "probe timers", &result, `SELECT queen.log_timers_due_v1($1, NULL, $2)`, shards, limit)
-	due := TimersDue{Now: result.Now, Due: result.Due, Capped: result.DueCapped, Late: millis(result.LateMs)}
+	due := Due{Now: result.Now, Due: result.Due, Capped: result.DueCapped, Late: millis(result.LateMs)}
 	if result.NextInMs != nil {
 		next := millis(*result.NextInMs)
 		due.Next = &next
@@ -199,8 +199,8 @@ type TimerFailure struct {
 	MaxAttempts int
 }
 
-// TimersFailed is the result of TimersFail.
-type TimersFailed struct {
+// Failed is the result of TimersFail.
+type Failed struct {
 	Failed    int // timers that were still held
 	Exhausted []ExhaustedTimer
 }
@@ -213,13 +213,13 @@ type ExhaustedTimer struct {
 
 // TimersFail releases claimed timers, which become visible again after a backoff
 // (log_timers_fail_v1). Timers that the caller no longer holds are skipped.
-func (d Database) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailure) (TimersFailed, error) {
+func (d Database) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailure) (Failed, error) {
 	tenants, queues, keys := make([]uuid.UUID, len(timers)), make([]string, len(timers)), make([]string, len(timers))
 	tokens := make([]uuid.UUID, len(timers))
 	for i, t := range timers {
 		tenants[i], queues[i], keys[i], tokens[i] = t.Tenant, t.Queue, t.Key, t.Token
 	}
-	var out TimersFailed
+	var out Failed
 	err := sqlcall.ForAll(d.DB).Decode(ctx, "give timers back", &out, `SELECT queen.log_timers_fail_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
 		tenants, queues, keys, tokens, f.Backoff.Milliseconds(), store.Storable(f.Error), !f.Transient, f.MaxAttempts)
 	return out, err

@@ -151,7 +151,7 @@ func TestTimersFailWaits(t *testing.T) {
 	b := setup(t)
 	b.timers(schedule("k", -1000))
 	claimed := b.claim(1)
-	done := make(chan TimersFailed, 1)
+	done := make(chan Failed, 1)
 	var group errgroup.Group
 	b.WhileRunning(`UPDATE queen.log_timers SET claim_token = gen_random_uuid()`, func() {
 		group.Go(func() error {

@@ -139,7 +139,7 @@ func (b *bench) fire(segs ...FireSegment) []FireResult {
 }
 
 // fail releases claimed timers as failed.
-func (b *bench) fail(f TimerFailure, claimed ...ClaimedTimer) TimersFailed {
+func (b *bench) fail(f TimerFailure, claimed ...ClaimedTimer) Failed {
 	b.T.Helper()
 	out, err := b.calls.TimersFail(b.T.Context(), heldOf(claimed), f)
 	require.NoError(b.T, err)
@@ -175,7 +175,7 @@ func timerKeys(claimed []ClaimedTimer) []string {
 }
 
 // due calls TimersDue.
-func (b *bench) due(limit int) TimersDue {
+func (b *bench) due(limit int) Due {
 	b.T.Helper()
 	due, err := b.calls.TimersDue(b.T.Context(), sharding.From(0), limit)
 	require.NoError(b.T, err)

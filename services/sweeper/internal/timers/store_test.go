@@ -20,10 +20,10 @@ func TestTimersDue(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	empty := b.due(10)
-	require.Equal(t, TimersDue{Now: empty.Now}, empty)
+	require.Equal(t, Due{Now: empty.Now}, empty)
 	none, err := b.calls.TimersDue(t.Context(), nil, 10)
 	require.NoError(t, err)
-	require.Equal(t, TimersDue{Now: none.Now}, none, "without shards nothing is seen")
+	require.Equal(t, Due{Now: none.Now}, none, "without shards nothing is seen")
 
 	at := func(offset string, cap int) (out map[string]any) {
 		return b.Document(`SELECT queen.log_timers_due_v1(ARRAY(SELECT g::smallint FROM generate_series(0, 63) AS g), '2030-01-01T00:00:00Z'::timestamptz + $1::text::interval, $2)`, offset, cap)
@@ -320,27 +320,27 @@ func TestTimersFail(t *testing.T) {
 	stolen := claimed[2]
 	stolen.Token = uuid.New()
 	out := b.fail(TimerFailure{Backoff: 90 * time.Second, Error: "bo\x00om", MaxAttempts: 2}, claimed[0], claimed[1], stolen)
-	require.Equal(t, TimersFailed{Failed: 2, Exhausted: []ExhaustedTimer{}}, out)
+	require.Equal(t, Failed{Failed: 2, Exhausted: []ExhaustedTimer{}}, out)
 	attempts, text, backoff, held := state("a")
 	require.Equal(t, []any{1, "boom", 90., false}, []any{attempts, *text, backoff, held})
 	attempts, text, _, held = state("c")
 	require.Equal(t, []any{0, (*string)(nil), true}, []any{attempts, text, held}, "held by another sweeper")
 	require.Empty(t, b.claim(10), "in its backoff")
-	require.Equal(t, TimersFailed{Exhausted: []ExhaustedTimer{}}, b.fail(TimerFailure{MaxAttempts: 2}, claimed[0]), "a second time")
+	require.Equal(t, Failed{Exhausted: []ExhaustedTimer{}}, b.fail(TimerFailure{MaxAttempts: 2}, claimed[0]), "a second time")
 
 	b.Exec(`UPDATE queen.log_timers SET claimed_until = NULL`)
 	claimed = b.claim(10)
 	out = b.fail(TimerFailure{Error: "again", Transient: true, MaxAttempts: 2}, claimed...)
-	require.Equal(t, TimersFailed{Failed: 3, Exhausted: []ExhaustedTimer{}}, out, "not counted")
+	require.Equal(t, Failed{Failed: 3, Exhausted: []ExhaustedTimer{}}, out, "not counted")
 	attempts, _, backoff, _ = state("a")
 	require.Equal(t, []any{1, 0.}, []any{attempts, backoff})
 	claimed = b.claim(10)
 	require.Len(t, claimed, 3, "no backoff")
 	out = b.fail(TimerFailure{Error: "last", Backoff: -5, MaxAttempts: 2}, claimed...)
-	require.Equal(t, TimersFailed{Failed: 3, Exhausted: []ExhaustedTimer{
+	require.Equal(t, Failed{Failed: 3, Exhausted: []ExhaustedTimer{
 		{TimerKey: claimed[0].TimerKey, Attempts: 2}, {TimerKey: claimed[1].TimerKey, Attempts: 2},
 	}}, out)
-	require.Equal(t, TimersFailed{Exhausted: []ExhaustedTimer{}}, b.fail(TimerFailure{}))
+	require.Equal(t, Failed{Exhausted: []ExhaustedTimer{}}, b.fail(TimerFailure{}))
 	require.ErrorContains(t, b.Try(`SELECT queen.log_timers_fail_v1('{}', '{}', ARRAY['k'], '{}')::text`), "QTIMERFAIL ")
 }
 

@@ -308,12 +308,3 @@ func marshal(t *testing.T, v any) string {
 	require.NoError(t, err)
 	return string(text)
 }
-
-// noise returns n random characters, which barely compress.
-func noise(rng *rand.Rand, n int) string {
-	text := make([]byte, n)
-	for i := range text {
-		text[i] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"[rng.IntN(64)]
-	}
-	return string(text)
-}
