@@ -10,6 +10,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
 
 func TestUnconsumedPartitionChecksBackOff(t *testing.T) {
@@ -184,15 +186,17 @@ func key(n int) PartitionKey {
 // RecheckMax.
 func TestEveryDuePartitionIsCheckedInTime(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(rt *rapid.T) {
-		// A rapid test cannot fail from inside a synctest bubble, so the problem is returned.
-		var problem string
-		passes := drawPasses(rt)
-		synctest.Test(t, func(*testing.T) { problem = simulateUnconsumed(passes) })
-		if problem != "" {
-			rt.Fatal(problem)
-		}
-	})
+	for range longtest.Pick(7, 1) { // TestMain lowers the number of checks for the tests that need a database
+		rapid.Check(t, func(rt *rapid.T) {
+			// A rapid test cannot fail from inside a synctest bubble, so the problem is returned.
+			var problem string
+			passes := drawPasses(rt)
+			synctest.Test(t, func(*testing.T) { problem = simulateUnconsumed(passes) })
+			if problem != "" {
+				rt.Fatal(problem)
+			}
+		})
+	}
 }
 
 // unconsumedPass describes one simulated pass: how far the cutoff advances, which partition appears or
