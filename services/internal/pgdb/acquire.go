@@ -71,7 +71,7 @@ func (db *DB) take(ctx context.Context) (*pgxpool.Conn, error) {
 		if !errors.Is(err, errBackoff) {
 			db.tracker.noteLogin(err)
 		}
-		share, rejected := db.open() > 0, loginRejected(err) || sqlState(err) == codeTooMany
+		share, rejected := db.open() > 0, loginRejected(err) || SQLState(err) == codeTooMany
 		if share && !errors.Is(err, errPoolerFull) || rejected {
 			db.backoff.record(err, time.Now())
 		}

@@ -46,7 +46,7 @@ func (t *tracker) readCell(ctx context.Context, conn *pgconn.PgConn, s *serverSt
 		return nil
 	}
 	results, err := conn.Exec(ctx, `SELECT * FROM queen.split_cell_v1()`).ReadAll()
-	if code := sqlState(err); code == codeUndefinedSchema || strings.HasPrefix(code, classAccessRule) {
+	if code := SQLState(err); code == codeUndefinedSchema || strings.HasPrefix(code, classAccessRule) {
 		return nil // the check of the schema reports this
 	}
 	if err != nil {

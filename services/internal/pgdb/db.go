@@ -226,7 +226,7 @@ func (db *DB) run(
 	if waitCancelled(conn.PgConn()) {
 		err = ErrStandbyWait
 	}
-	if sqlState(err) == codeReadOnly {
+	if SQLState(err) == codeReadOnly {
 		// The primary was demoted, and all pooled sessions are connected to it.
 		db.Reconnect()
 	}

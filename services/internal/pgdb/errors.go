@@ -32,8 +32,8 @@ const (
 	missingFunctionMessage = "cache lookup failed for function "
 )
 
-// sqlState returns the SQLSTATE of err, or "" if err is not a server error.
-func sqlState(err error) string {
+// SQLState returns the code of an error from PostgreSQL, and "" for any other error.
+func SQLState(err error) string {
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) {
 		return pg.Code
@@ -46,24 +46,24 @@ func sqlState(err error) string {
 // itself. A demoted, read-only server triggers a throttled reset of the whole pool, and can serve
 // reads until then.
 func suspect(err error) bool {
-	code := sqlState(err)
+	code := SQLState(err)
 	return strings.HasPrefix(code, "57") || strings.HasPrefix(code, "58") || strings.HasPrefix(code, "08")
 }
 
 // unsupported reports whether the server has rejected a statement for a reason that will not pass. Hosted
 // services have no common SQLSTATE for a function or setting that they withhold.
 func unsupported(err error) bool {
-	code := sqlState(err)
+	code := SQLState(err)
 	passing := []string{"08", "40", "53", "57", codeLockTimeout} // connection, conflict, resources, operator
 	return code != "" && !slices.ContainsFunc(passing, func(class string) bool { return strings.HasPrefix(code, class) })
 }
 
 // sessionSuspect is like suspect, but treats a statement_timeout as harmless.
-func sessionSuspect(err error) bool { return sqlState(err) != codeCanceled && suspect(err) }
+func sessionSuspect(err error) bool { return SQLState(err) != codeCanceled && suspect(err) }
 
 // ownSuspect is like sessionSuspect, but includes a read-only server, because a pool reset does not
 // close a dedicated session.
-func ownSuspect(err error) bool { return sqlState(err) == codeReadOnly || sessionSuspect(err) }
+func ownSuspect(err error) bool { return SQLState(err) == codeReadOnly || sessionSuspect(err) }
 
 // planInvalidated reports whether a statement failed because a function that it uses was dropped
 // and recreated after it was prepared or planned. The statement was rolled back, so it is safe to
@@ -102,3 +102,6 @@ func withContextCause(ctx context.Context, err error) error {
 	}
 	return fmt.Errorf("%w: %w", cause, err)
 }
+
+// DiskFull reports whether a call failed because the database has no space.
+func DiskFull(err error) bool { return SQLState(err) == "53100" }

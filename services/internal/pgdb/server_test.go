@@ -138,7 +138,7 @@ func requireCancelled(t *testing.T, cfg Config) {
 		return err
 	})
 	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.Equal(t, "57014", sqlState(err))
+	require.Equal(t, "57014", SQLState(err))
 }
 
 func TestUnsupportedOptionalSettingIsSkipped(t *testing.T) {

@@ -116,7 +116,7 @@ func (db *DB) prepareSession(ctx context.Context, conn *pgx.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	err := set(ctx, conn, db.cfg.sessionSettings(conn.PgConn().ParameterStatus("server_encoding")), optionalSettings()...)
-	if sqlState(err) == codePrivilege { // only originRole needs a privilege
+	if SQLState(err) == codePrivilege { // only originRole needs a privilege
 		return fmt.Errorf("%w: %w", ErrReplicaRole, err)
 	}
 	if err != nil {

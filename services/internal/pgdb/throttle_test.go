@@ -93,7 +93,7 @@ func TestPoolBacksOffFromFullServer(t *testing.T) {
 	for range 5000 {
 		err := db.Ping(t.Context())
 		require.ErrorIs(t, err, ErrPool)
-		require.Equal(t, codeTooMany, sqlState(err), "the server's error is preserved")
+		require.Equal(t, codeTooMany, SQLState(err), "the server's error is preserved")
 	}
 	// The backoff is 20, 40, ... 640 ms and then one second. Jitter can halve each.
 	require.LessOrEqual(t, dials.Load(), 8+2*int64(time.Since(began)/lastRejectionPause))

@@ -2,15 +2,11 @@ package wire
 
 import (
 	"fmt"
-	"net/http"
 	"strings"
 )
 
-// Error reports a malformed request. Text is sent to the client. The readers set Status to 400.
-type Error struct {
-	Status int
-	Text   string
-}
+// Error reports a malformed request. Text is sent to the client.
+type Error struct{ Text string }
 
 // Error implements error.
 func (e *Error) Error() string { return e.Text }
@@ -26,5 +22,5 @@ func clip[T string | []byte](sent T) string {
 
 // Invalid returns the *Error for a malformed request. Its text is meant for the client.
 func Invalid(format string, args ...any) error {
-	return &Error{http.StatusBadRequest, strings.TrimPrefix(fmt.Sprintf(format, args...), "jsontext: ")}
+	return &Error{strings.TrimPrefix(fmt.Sprintf(format, args...), "jsontext: ")}
 }

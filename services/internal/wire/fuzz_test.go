@@ -43,14 +43,14 @@ func FuzzParsePush(f *testing.F) {
 		f.Add([]byte(body))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		items, _, err := wire.ReadPush(body)
+		push, _, err := wire.ReadPush(body)
 		if err != nil {
 			var bad *wire.Error
 			require.ErrorAs(t, err, &bad)
 			return
 		}
 		require.True(t, json.Valid(body))
-		for _, it := range items {
+		for _, it := range push.Items {
 			require.Contains(t, string(body), string(it.Payload))
 			require.NotEmpty(t, it.Queue)
 			require.NotEmpty(t, it.Partition)

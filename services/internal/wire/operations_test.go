@@ -1,7 +1,6 @@
 package wire_test
 
 import (
-	"net/http"
 	"strings"
 	"testing"
 
@@ -44,7 +43,6 @@ func TestBodiesWithoutOperationsAreRejected(t *testing.T) {
 		_, _, err := wire.ReadKVOperations([]byte(body))
 		var bad *wire.Error
 		require.ErrorAs(t, err, &bad, body)
-		require.Equal(t, http.StatusBadRequest, bad.Status)
 		require.Contains(t, bad.Text, text, body)
 	}
 }

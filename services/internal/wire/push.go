@@ -7,6 +7,12 @@ import (
 	"github.com/google/uuid"
 )
 
+// Push is the body of a push.
+type Push struct {
+	Items  []PushItem
+	Delays []Delay
+}
+
 // PushItem is one message of a push request.
 type PushItem struct {
 	Queue         string
@@ -39,17 +45,17 @@ func messageNames(more ...string) *Names {
 }
 
 // ReadPush reads the body of POST /api/v1/push. One invalid item rejects the whole request, and the
-// error identifies it. A delayed item is an error too, because a PushItem has no delay.
-func ReadPush(body []byte) ([]PushItem, Warnings, error) {
+// error identifies it.
+func ReadPush(body []byte) (Push, Warnings, error) {
 	if items, ok := readSimplePush(body); ok {
-		return items, nil, nil
+		return Push{Items: items}, nil, nil
 	}
 	return readPush(body)
 }
 
-func readPush(body []byte) ([]PushItem, Warnings, error) {
+func readPush(body []byte) (Push, Warnings, error) {
 	items := make([]PushItem, 0, min(bytes.Count(body, []byte(`"payload"`)), len(body)/minPushItem))
-	var delayed delayedError
+	var delayed []Delay
 	top := ReadNested(body, pushNames, func(p *Parser, _ string) (bool, error) {
 		var f Fields
 		var last PushItem
@@ -69,12 +75,9 @@ func readPush(body []byte) ([]PushItem, Warnings, error) {
 		top.Fail(Invalid("missing field `items`: an array of messages is needed, which may be empty"))
 	}
 	if top.err != nil {
-		return nil, nil, top.err
+		return Push{}, nil, top.err
 	}
-	if delayed != nil {
-		return items, top.Warnings(), delayed
-	}
-	return items, top.Warnings(), nil
+	return Push{items, delayed}, top.Warnings(), nil
 }
 
 // pushItem reads an item and fills in the defaults. Strings that equal those of the previous item

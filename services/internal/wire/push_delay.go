@@ -2,7 +2,6 @@ package wire
 
 import (
 	"math"
-	"net/http"
 	"strconv"
 	"time"
 )
@@ -25,16 +24,16 @@ func (n *Names) WithoutDelay(advice string) *Names {
 	return n
 }
 
-// pushDelay says when one item is due: after a time, or else at one.
-type pushDelay struct {
-	item  int
-	after time.Duration
-	at    time.Time
+// Delay says when one item of a push is due.
+type Delay struct {
+	Item  int           // the position in the request
+	After time.Duration // counts by the database's clock
+	At    time.Time     // used if After is 0
 }
 
 // delay reads when an item is due, and reports false if that is now.
-func (f *Fields) delay(item int) (pushDelay, bool) {
-	d := pushDelay{item: item, at: f.Time(memberDeliverAt)}
+func (f *Fields) delay(item int) (Delay, bool) {
+	d := Delay{Item: item, At: f.Time(memberDeliverAt)}
 	if text, given := f.Scalar(memberDelay); given {
 		// A delay is often the difference of two times, and then has a fraction.
 		millis, err := strconv.ParseFloat(text, 64)
@@ -42,27 +41,10 @@ func (f *Fields) delay(item int) (pushDelay, bool) {
 			f.Invalid(memberDelay, "a number of milliseconds from 0 to "+strconv.Itoa(maxPushDelayMs))
 			return d, false
 		}
-		d.after = time.Duration(math.Ceil(millis)) * time.Millisecond
+		d.After = time.Duration(math.Ceil(millis)) * time.Millisecond
 	}
-	if d.after > 0 && !d.at.IsZero() {
+	if d.After > 0 && !d.At.IsZero() {
 		f.Reject(memberDeliverAt, "only one of %q and %q is allowed", memberDelay, memberDeliverAt)
 	}
-	return d, d.after > 0 || d.at.After(time.Now())
-}
-
-// delayedError comes with the items of a valid push that delays some of them. A PushItem cannot hold a delay,
-// so the push is an error for every caller but the broker, which asks for the delays.
-type delayedError []pushDelay
-
-func (e delayedError) Error() string { return e.Unwrap().Error() }
-
-func (e delayedError) Unwrap() error {
-	return &Error{http.StatusBadRequest, "items[" + strconv.Itoa(e[0].item) + "]: a delay is not supported here"}
-}
-
-// EachDelay visits the delayed items in their order.
-func (e delayedError) EachDelay(visit func(item int, after time.Duration, at time.Time)) {
-	for _, d := range e {
-		visit(d.item, d.after, d.at)
-	}
+	return d, d.After > 0 || d.At.After(time.Now())
 }

@@ -5,8 +5,6 @@ import "time"
 // RejectionError is the error for a rejected request on keys or timers. Clients branch on the
 // code and may read the reason. The detail is human-readable.
 type RejectionError struct {
-	// Status is unused: the broker derives the HTTP status from Code.
-	Status int
 	Code   string // the member "error" of the response, such as kv_bad_request
 	Reason string // a more specific cause; may be empty
 	Detail string // what is wrong, and what is allowed

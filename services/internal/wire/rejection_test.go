@@ -2,7 +2,6 @@ package wire_test
 
 import (
 	"math"
-	"net/http"
 	"testing"
 	"time"
 
@@ -18,7 +17,7 @@ func TestRejectionOmitsEmptyMembers(t *testing.T) {
 		body, text string
 	}{
 		"a code alone": {
-			wire.RejectionError{Status: http.StatusForbidden, Code: wire.CodeFeatureGated},
+			wire.RejectionError{Code: wire.CodeFeatureGated},
 			`{"error":"feature_gated"}`, "feature_gated",
 		},
 		"a reason": {

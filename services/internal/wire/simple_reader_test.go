@@ -34,7 +34,7 @@ func requireAsParsed(t *testing.T, body []byte) (taken bool) {
 	}
 	if items, ok := readSimplePush(body); ok {
 		want, w, err := readPush(body)
-		same(want, items, w, err)
+		same(want, Push{Items: items}, w, err)
 	}
 	if item, ok := readSimpleAck(body); ok {
 		want, w, err := readAck(body)

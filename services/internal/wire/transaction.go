@@ -2,7 +2,6 @@ package wire
 
 import (
 	"encoding/json"
-	"net/http"
 	"slices"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -127,7 +126,7 @@ func (t *txReader) readOperation(p *Parser, sent string) error {
 	if err := f.Read(p, txTypeNames, nil); err != nil { // such as a misspelt "type"
 		return err
 	}
-	return &Error{http.StatusBadRequest, unknownOperation}
+	return &Error{unknownOperation}
 }
 
 // misplaced rejects a key or timer operation that was put among the pushes and acks.

@@ -11,7 +11,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
@@ -20,7 +19,7 @@ import (
 // Pusher stores messages. It must not read the items' payloads after it returns, because the next
 // request reuses their buffer.
 type Pusher interface {
-	Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem, delays ...produce.Delay) ([]wire.PushResult, error)
+	Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem, delays ...wire.Delay) ([]wire.PushResult, error)
 }
 
 // Acker acknowledges delivered messages and looks after their leases.
@@ -48,7 +47,7 @@ type Messages struct {
 
 // Push stores messages and returns a result for each, also along with produce.ErrMaintenance and
 // produce.ErrUnavailable.
-func (s *Messages) Push(ctx context.Context, call *entry.Call, items []wire.PushItem, delays ...produce.Delay) ([]wire.PushResult, error) {
+func (s *Messages) Push(ctx context.Context, call *entry.Call, items []wire.PushItem, delays ...wire.Delay) ([]wire.PushResult, error) {
 	if err := call.AdmitPush(ctx, items); err != nil {
 		return nil, err
 	}

@@ -89,7 +89,7 @@ func Outage(err error) bool { return outageCause(err) != "" }
 
 // Unconfirmed reports whether the primary has run a call, but a failover may take it back.
 func Unconfirmed(err error) bool {
-	return errors.Is(err, pgdb.ErrStandbyWait) || sqlState(err) == "08007" // from pgdb.AwaitStandby
+	return errors.Is(err, pgdb.ErrStandbyWait) || pgdb.SQLState(err) == "08007" // from pgdb.AwaitStandby
 }
 
 // Unavailable reports whether a call failed for a reason that lies with the database
@@ -116,7 +116,7 @@ func DetailAfter(unsure bool, err error) string {
 
 func outageCause(err error) string {
 	var network *net.OpError
-	switch state := sqlState(err); {
+	switch state := pgdb.SQLState(err); {
 	case errors.Is(err, pgdb.ErrStandbyWait):
 		return "the database waits for a synchronous standby"
 	case state == "53100":
@@ -147,7 +147,7 @@ func Cause(err error) string {
 	if text := outageCause(err); text != "" {
 		return text
 	}
-	switch state := sqlState(err); {
+	switch state := pgdb.SQLState(err); {
 	case state == "57014", timedOut(err):
 		return "the database did not respond in time"
 	case state == "55P03", hasClass(state, "40"):
@@ -162,15 +162,6 @@ func Cause(err error) string {
 
 func timedOut(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
-}
-
-// sqlState is empty when the error does not come from the server.
-func sqlState(err error) string {
-	var db coded
-	if errors.As(err, &db) {
-		return db.SQLState()
-	}
-	return ""
 }
 
 func hasClass(state, class string) bool { return strings.HasPrefix(state, class) }

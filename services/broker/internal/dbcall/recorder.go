@@ -2,7 +2,6 @@ package dbcall
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/telemetry"
 )
 
@@ -132,19 +132,13 @@ func (r *recent) turn(at time.Time) {
 // diskFullMemory is how long a push that found the disk full counts, unless a later one succeeds.
 const diskFullMemory = 30 * time.Second
 
-// DiskFull reports whether a call failed because the database has no space.
-func DiskFull(err error) bool {
-	var db interface{ SQLState() string }
-	return errors.As(err, &db) && db.SQLState() == "53100"
-}
-
 // Pushed records the result of a push. It does nothing on a nil Recorder.
 func (r *Recorder) Pushed(ctx context.Context, err error) {
 	switch {
 	case r == nil:
 	case err == nil:
 		r.diskFullAt.Store(nil)
-	case DiskFull(err):
+	case pgdb.DiskFull(err):
 		r.diskFullAt.Store(new(time.Now()))
 		r.diskFull.Add(ctx, 1)
 	}

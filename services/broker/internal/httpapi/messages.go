@@ -31,7 +31,7 @@ func (a *API) addMessageRoutes() {
 // push handles POST /api/v1/push.
 func (a *API) push(c *Exchange) error {
 	carried := a.TraceContext(c)
-	push, err := ParseItems(c, carried.Size(), produce.ReadPush)
+	push, err := ParseItems(c, carried.Size(), wire.ReadPush)
 	if err != nil {
 		return err
 	}

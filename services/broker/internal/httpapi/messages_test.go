@@ -96,7 +96,7 @@ func TestMalformedTransactionUsesTheTransactionFormat(t *testing.T) {
 	const push = `{"operations":[{"type":"push","queue":"q","payload":1}]}`
 	fine := b.run
 	b.run = func(wire.TxRequest) (wire.TxResponse, error) {
-		return wire.TxResponse{}, &wire.Error{Status: http.StatusBadRequest, Text: "no riders here"}
+		return wire.TxResponse{}, &wire.Error{Text: "no riders here"}
 	}
 	res, got := b.call("POST", "/api/v1/transaction", push)
 	require.Equal(t, http.StatusBadRequest, res.StatusCode)
@@ -198,7 +198,7 @@ func TestEngineRejectionUsesTheTransactionFormat(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.run = func(wire.TxRequest) (wire.TxResponse, error) {
-		return wire.TxResponse{}, &wire.Error{Status: http.StatusBadRequest, Text: "not here"}
+		return wire.TxResponse{}, &wire.Error{Text: "not here"}
 	}
 	res, body := b.call("POST", "/api/v1/transaction", `{"operations":[],"kv":[{"op":"get"}]}`)
 	require.Equal(t, http.StatusBadRequest, res.StatusCode)

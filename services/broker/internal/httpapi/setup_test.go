@@ -39,7 +39,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/broker/internal/transact"
 	"github.com/queenmq/queen/services/internal/lifecycle"
@@ -128,7 +127,7 @@ type (
 	dbFake struct{ *fakes }
 )
 
-func (f pushFake) Push(ctx context.Context, _ uuid.UUID, _ string, items []wire.PushItem, _ ...produce.Delay) ([]wire.PushResult, error) {
+func (f pushFake) Push(ctx context.Context, _ uuid.UUID, _ string, items []wire.PushItem, _ ...wire.Delay) ([]wire.PushResult, error) {
 	return f.push(ctx, items)
 }
 func (f popFake) Begin(ctx context.Context, req deliver.Request) (*deliver.Result, *deliver.Parked, error) {

@@ -2,7 +2,6 @@ package produce
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -26,35 +25,6 @@ const MaxStagedBytes = 16 << 20
 // heldDelayText is the error text of a delayed item during push maintenance.
 const heldDelayText = "push maintenance is on and the disk spool takes no delayed item: it was not stored"
 
-// Delay says when one item of a push is due.
-type Delay struct {
-	Item  int           // the position in the request
-	After time.Duration // counts by the database's clock
-	At    time.Time     // used if After is 0
-}
-
-// Push is the body of a push.
-type Push struct {
-	Items  []wire.PushItem
-	Delays []Delay
-}
-
-// ReadPush is wire.ReadPush for a push that may delay items.
-func ReadPush(body []byte) (push Push, warnings wire.Warnings, err error) {
-	push.Items, warnings, err = wire.ReadPush(body)
-	delayed, ok := errors.AsType[interface {
-		error
-		EachDelay(visit func(item int, after time.Duration, at time.Time))
-	}](err)
-	if !ok {
-		return push, warnings, err
-	}
-	delayed.EachDelay(func(item int, after time.Duration, at time.Time) {
-		push.Delays = append(push.Delays, Delay{item, after, at})
-	})
-	return push, warnings, nil
-}
-
 // Stager stores delayed items in the staging table of queen.send, from where a sweeper moves them when they are due.
 type Stager struct {
 	DB       *pgdb.DB
@@ -66,7 +36,7 @@ type Stager struct {
 }
 
 // checkDelayed rejects a request with a delayed item that no sweeper could move.
-func checkDelayed(items []wire.PushItem, delays []Delay) error {
+func checkDelayed(items []wire.PushItem, delays []wire.Delay) error {
 	for _, d := range delays {
 		if n := len(items[d.Item].Payload); n > MaxStagedBytes {
 			return &wire.RejectionError{Code: wire.CodePayloadTooLarge, Detail: fmt.Sprintf(

@@ -21,7 +21,7 @@ type pushRequest struct {
 	tenant  uuid.UUID
 	sub     string
 	items   []wire.PushItem
-	delays  []Delay
+	delays  []wire.Delay
 	results []wire.PushResult
 	groups  []group // the items that are not delayed
 	broken  bool    // a database error failed at least one item
@@ -42,7 +42,7 @@ const noGroup = -1
 
 // plan generates ids and groups the items by partition in request order. Repeated transaction ids are
 // left to the Writer, because the queue's dedup window decides what happens to them.
-func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem, delays []Delay) (*pushRequest, error) {
+func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem, delays []wire.Delay) (*pushRequest, error) {
 	r := &pushRequest{
 		Service: s, tenant: tenant, sub: sub, items: items, delays: delays,
 		results: make([]wire.PushResult, len(items)),

@@ -70,7 +70,7 @@ func New(cfg config.Engine, deps Deps) *Service {
 //
 // ErrOverloaded, a suspension, a *wire.RejectionError and the context's error come without
 // results and mean that nothing was stored. ErrMaintenance and ErrUnavailable come with results.
-func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem, delays ...Delay) ([]wire.PushResult, error) {
+func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem, delays ...wire.Delay) ([]wire.PushResult, error) {
 	if len(items) == 0 {
 		return nil, nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/pgdb"
 )
 
 // cleanUp removes empty partitions that have been idle for CleanupDays. The database applies partitionIdleSeconds.
@@ -19,7 +20,7 @@ func (c *pass) cleanUp(ctx context.Context, out *Phase, b budget) error {
 		return nil
 	}
 	due, err := c.session.ClockDue(ctx, cleanupClock, ClockPeriod)
-	if diskFull(err) { // the schedule is only written when it is due
+	if pgdb.DiskFull(err) { // the schedule is only written when it is due
 		due, err = true, nil
 	}
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
@@ -73,15 +74,9 @@ func isTimeout(err error) bool { return sqlcall.Locked(err) || timedOut(err) }
 // ErrNotLeader reports that the pass was skipped because another replica holds the lock.
 var ErrNotLeader = errors.New("another replica holds the retention lock (737001)")
 
-// diskFull reports whether a statement failed for lack of space.
-func diskFull(err error) bool {
-	var db interface{ SQLState() string }
-	return errors.As(err, &db) && db.SQLState() == "53100"
-}
-
 // unlessDiskFull drops the error of a write that deletes nothing, and that can wait until there is space.
 func unlessDiskFull(err error) error {
-	if diskFull(err) {
+	if pgdb.DiskFull(err) {
 		return nil
 	}
 	return err

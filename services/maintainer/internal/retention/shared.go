@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/pgdb"
 )
 
 // together runs a shared step on the partitions, and then the steps of those that need their own. later
@@ -57,7 +59,7 @@ func (s *sweep) sharedFailed(ctx context.Context, v *queueState, partitions []uu
 		return s.oneByOne(ctx, v, partitions, stop)
 	}
 	failed := s.out.Failed
-	if whole, err = s.oneByOne(ctx, v, partitions, stop); err == nil && s.out.Failed == failed && !diskFull(cause) {
+	if whole, err = s.oneByOne(ctx, v, partitions, stop); err == nil && s.out.Failed == failed && !pgdb.DiskFull(cause) {
 		err = s.countError(ctx, cause)
 	}
 	return whole, err
@@ -170,7 +172,7 @@ func (s *sweep) quietFailed(ctx context.Context, partitions int, err error) erro
 		return err
 	case isTimeout(err):
 		s.timedOut(ctx, err)
-	case !diskFull(err):
+	case !pgdb.DiskFull(err):
 		s.quietErr = err
 	}
 	return nil

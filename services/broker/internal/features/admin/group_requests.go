@@ -3,7 +3,6 @@ package admin
 import (
 	"bytes"
 	"math"
-	"net/http"
 	"slices"
 	"time"
 
@@ -53,7 +52,7 @@ func ReadSeek(body []byte) (Seek, wire.Warnings, error) {
 // Check rejects a seek that has no position.
 func (s Seek) Check() error {
 	if !s.ToEnd && s.Timestamp == "" && !s.ToStart && s.Offset == nil {
-		return &wire.Error{Status: http.StatusBadRequest, Text: SeekTargets}
+		return &wire.Error{Text: SeekTargets}
 	}
 	return nil
 }

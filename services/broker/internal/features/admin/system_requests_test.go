@@ -53,6 +53,5 @@ func TestParseNotify(t *testing.T) {
 		_, _, err := admin.ReadNotify([]byte(body))
 		var we *wire.Error
 		require.ErrorAs(t, err, &we, body)
-		require.Equal(t, 400, we.Status, body)
 	}
 }

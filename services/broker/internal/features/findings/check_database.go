@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
@@ -41,7 +40,7 @@ func (c *checker) database(ctx context.Context) error {
 		c.disk(state.diskFull)
 		c.rowSecurity(state)
 		return err
-	case dbcall.DiskFull(health): // a new session may have to write a file
+	case pgdb.DiskFull(health): // a new session may have to write a file
 		c.disk(true)
 	case errors.Is(health, pgdb.ErrStandbyWait):
 		c.add(Finding{

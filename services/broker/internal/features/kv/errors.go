@@ -65,7 +65,7 @@ func failure(err error) *wire.RejectionError {
 		return unavailable("connection", "the database cannot be reached")
 	case errors.Is(err, pgdb.ErrStandbyWait):
 		return unavailable("kv_timeout", dbcall.Detail(err))
-	case errors.Is(err, context.DeadlineExceeded), sqlState(err) == codeCanceled:
+	case errors.Is(err, context.DeadlineExceeded), pgdb.SQLState(err) == codeCanceled:
 		return unavailable("kv_timeout", dbcall.TimeoutText)
 	case !fromServer:
 		return unavailable("connection", "the connection to the database was lost")
@@ -87,15 +87,4 @@ func unavailable(reason, detail string) *wire.RejectionError {
 
 func misread(reason, detail string) error {
 	return &wire.RejectionError{Code: codeError, Reason: reason, Detail: detail}
-}
-
-func sqlState(err error) string {
-	var coded interface {
-		error
-		SQLState() string
-	}
-	if errors.As(err, &coded) {
-		return coded.SQLState()
-	}
-	return ""
 }
