@@ -115,8 +115,3 @@ options:
     flag: {name: fairness-weights, usage: "weights of shares, as in vip=10,trial=2 or as JSON; others have 1"}
     form: {section: delivery, label: Weights of shares, weights: true, needs: fairnessSeparator,
       effect: 'With {"vip": 10}, the share vip gets ten messages for each one of another share.'}
-
-# The order in which released brokers report errors and warnings. New options follow these without being listed.
-releasedOrder: [leaseTime, retryLimit, retryDelay, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize,
-  delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds,
-  deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled, namespace, task]

@@ -6097,28 +6097,28 @@ components:
       type: [object, "null"]
       # Generated from services/internal/wire/queue_options.yaml: schemas. DO NOT EDIT.
       properties:
+        namespace: {type: [string, "null"], maxLength: 255, description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty."}
+        task: {type: [string, "null"], maxLength: 255, description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty."}
         leaseTime: {type: [integer, "null"], format: int32, description: "How long a consumer has to acknowledge a message. In whole seconds. The built-in default is 300."}
+        dedupWindowSeconds: {type: [integer, "null"], format: int32, description: "How long a transaction id is rejected as a duplicate. 0 or less turns that off. In whole seconds. The built-in default is 3600."}
+        delayedProcessing: {type: [integer, "null"], format: int32, description: "Hides every message for this long after its push. For a delay per message, use a timer. In whole seconds. The built-in default is 0."}
+        windowBuffer: {type: [integer, "null"], format: int32, description: "Holds a partition back until its oldest unconsumed message is this old, so that a burst arrives as one batch. In whole seconds. The built-in default is 0."}
+        minPopWaitTime: {type: [integer, "null"], format: int32, minimum: 0, maximum: 60000, description: "Lets a pop that finds fewer than batch messages wait this long for more. It applies to pops of a whole queue with wait=true and a batch above 1. It is clamped to between 0 and one minute. In whole milliseconds. The built-in default is 0."}
         retryLimit: {type: [integer, "null"], format: int32, description: "How often a message is redelivered after failed, per group. The next failure gives it up. The built-in default is 10."}
         retryDelay: {type: [integer, "null"], format: int32, description: "How long the partition waits after a failed ack. 0 means not at all. In whole milliseconds. The built-in default is 2000."}
         retryBackoff: {type: [number, "null"], minimum: 1, maximum: 2147483647, description: "Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter. The built-in default is 2."}
         retryMaxDelay: {type: [integer, "null"], format: int32, description: "The longest retry delay. It also limits the first one. In whole milliseconds. The built-in default is 300000."}
         maxDeliveries: {type: [integer, "null"], format: int32, description: "How many leases may expire on one message before it is given up. 0 means no limit. The built-in default is 0."}
         onExhausted: {type: [string, "null"], enum: [dlq, halt, null], description: "What happens to a message that is given up: dlq dead-letters it, and halt halts its partition for the group. The built-in default is dlq."}
+        deadLetterQueue: {type: [boolean, "null"], description: "If both this and dlqAfterMaxRetries are false, a message with no retry left is dropped instead of dead-lettered. An ack with dlq always dead-letters. The built-in default is true."}
+        dlqAfterMaxRetries: {type: [boolean, "null"], description: "The same as deadLetterQueue. Either one is enough. The built-in default is true."}
         maxSize: {type: [integer, "null"], format: int32, description: "With this many messages pending, pushes are rejected with 429. The limit is soft, and 0 means none. The built-in default is 0."}
-        delayedProcessing: {type: [integer, "null"], format: int32, description: "Hides every message for this long after its push. For a delay per message, use a timer. In whole seconds. The built-in default is 0."}
-        windowBuffer: {type: [integer, "null"], format: int32, description: "Holds a partition back until its oldest unconsumed message is this old, so that a burst arrives as one batch. In whole seconds. The built-in default is 0."}
+        retentionEnabled: {type: [boolean, "null"], description: "Turns retentionSeconds and completedRetentionSeconds on. The built-in default is false."}
         retentionSeconds: {type: [integer, "null"], format: int32, description: "Deletes messages older than this, whether or not they were consumed. 0 means never. In whole seconds. The built-in default is 0."}
         completedRetentionSeconds: {type: [integer, "null"], format: int32, description: "Deletes messages older than this that every group has consumed. The age counts from the push. 0 means never. In whole seconds. The built-in default is 0."}
         maxWaitTimeSeconds: {type: [integer, "null"], format: int32, description: "Deletes messages older than this within seconds, consumed or not, and regardless of retentionEnabled. They do not become dead letters. 0 means never. In whole seconds. The built-in default is 0."}
-        priority: {type: [integer, "null"], format: int32, description: "A pop by namespace or task takes from the queues with the highest priority first. The built-in default is 0."}
-        minPopWaitTime: {type: [integer, "null"], format: int32, minimum: 0, maximum: 60000, description: "Lets a pop that finds fewer than batch messages wait this long for more. It applies to pops of a whole queue with wait=true and a batch above 1. It is clamped to between 0 and one minute. In whole milliseconds. The built-in default is 0."}
-        dedupWindowSeconds: {type: [integer, "null"], format: int32, description: "How long a transaction id is rejected as a duplicate. 0 or less turns that off. In whole seconds. The built-in default is 3600."}
-        deadLetterQueue: {type: [boolean, "null"], description: "If both this and dlqAfterMaxRetries are false, a message with no retry left is dropped instead of dead-lettered. An ack with dlq always dead-letters. The built-in default is true."}
-        dlqAfterMaxRetries: {type: [boolean, "null"], description: "The same as deadLetterQueue. Either one is enough. The built-in default is true."}
-        retentionEnabled: {type: [boolean, "null"], description: "Turns retentionSeconds and completedRetentionSeconds on. The built-in default is false."}
         encryptionEnabled: {type: [boolean, "null"], description: "Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY. Once it is on, only a request of its own switches it off. The built-in default is false."}
-        namespace: {type: [string, "null"], maxLength: 255, description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty."}
-        task: {type: [string, "null"], maxLength: 255, description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty."}
+        priority: {type: [integer, "null"], format: int32, description: "A pop by namespace or task takes from the queues with the highest priority first. The built-in default is 0."}
         partitionIdleSeconds: {type: [integer, "null"], format: int32, description: "Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds. The built-in default is 0."}
         fairnessSeparator: {type: [string, "null"], maxLength: 255, description: "Divides the partitions into shares that take turns, by the text of their names before this one, such as /. Empty turns that off. The built-in default is empty."}
         fairnessWeights: {type: [object, "null"], maxProperties: 1000, additionalProperties: {type: integer, minimum: 1, maximum: 1000}, description: "How many messages each of these shares gets for one of any other share. It needs fairnessSeparator. The built-in default is {}."}
@@ -6127,28 +6127,28 @@ components:
         maxSizeActive: {type: [boolean, "null"], deprecated: true, description: "false sets maxSize to 0."}
     QueueOptions:
       type: object
-      required: [leaseTime, retryLimit, retryDelay, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize, delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds, deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled, partitionIdleSeconds, fairnessSeparator, fairnessWeights]
+      required: [leaseTime, dedupWindowSeconds, delayedProcessing, windowBuffer, minPopWaitTime, retryLimit, retryDelay, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, deadLetterQueue, dlqAfterMaxRetries, maxSize, retentionEnabled, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, encryptionEnabled, priority, partitionIdleSeconds, fairnessSeparator, fairnessWeights]
       properties:
         leaseTime: {type: integer}
+        dedupWindowSeconds: {type: integer, minimum: 0}
+        delayedProcessing: {type: integer}
+        windowBuffer: {type: integer}
+        minPopWaitTime: {type: integer, minimum: 0, maximum: 60000}
         retryLimit: {type: integer}
         retryDelay: {type: integer}
         retryBackoff: {type: number, minimum: 1}
         retryMaxDelay: {type: integer, minimum: 0}
         maxDeliveries: {type: integer, minimum: 0}
         onExhausted: {type: string, enum: [dlq, halt]}
+        deadLetterQueue: {type: boolean}
+        dlqAfterMaxRetries: {type: boolean}
         maxSize: {type: integer}
-        delayedProcessing: {type: integer}
-        windowBuffer: {type: integer}
+        retentionEnabled: {type: boolean}
         retentionSeconds: {type: integer}
         completedRetentionSeconds: {type: integer}
         maxWaitTimeSeconds: {type: integer}
-        priority: {type: integer}
-        minPopWaitTime: {type: integer, minimum: 0, maximum: 60000}
-        dedupWindowSeconds: {type: integer, minimum: 0}
-        deadLetterQueue: {type: boolean}
-        dlqAfterMaxRetries: {type: boolean}
-        retentionEnabled: {type: boolean}
         encryptionEnabled: {type: boolean}
+        priority: {type: integer}
         partitionIdleSeconds: {type: integer, minimum: 0}
         fairnessSeparator: {type: string}
         fairnessWeights: {type: object, additionalProperties: {type: integer}}

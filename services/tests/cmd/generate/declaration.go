@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -16,9 +15,8 @@ import (
 const declarationPath = "services/internal/wire/queue_options.yaml"
 
 type declaration struct {
-	Options       []option
-	ReleasedOrder []string `yaml:"releasedOrder"`
-	Section       string   `yaml:"-"` // the part of a file that is being generated
+	Options []option
+	Section string `yaml:"-"` // the part of a file that is being generated
 }
 
 type option struct {
@@ -83,10 +81,9 @@ func readDeclaration() (d declaration, err error) {
 	return d, nil
 }
 
-// InAPIOrder returns the released options in their order, and then the others.
-func (d declaration) InAPIOrder() []option {
-	rank := func(o option) int { return cmp.Or(slices.Index(d.ReleasedOrder, o.Name)+1, len(d.ReleasedOrder)+1) }
-	return slices.SortedStableFunc(slices.Values(d.Options), func(a, b option) int { return rank(a) - rank(b) })
+// WithoutLabels returns the options of a response's member "options". The labels stand beside it.
+func (d declaration) WithoutLabels() []option {
+	return slices.DeleteFunc(slices.Clone(d.Options), func(o option) bool { return o.Name == "namespace" || o.Name == "task" })
 }
 
 func (o option) Kind() kind { return kinds[[2]string{o.Type, o.Unit}] }

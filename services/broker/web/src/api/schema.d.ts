@@ -3645,11 +3645,35 @@ export interface components {
         };
         /** @description An option that is null gets its default. A negative number is a 400 unless the description of the option says otherwise. */
         QueueOptionsRequest: {
+            /** @description A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty. */
+            namespace?: string | null;
+            /** @description A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty. */
+            task?: string | null;
             /**
              * Format: int32
              * @description How long a consumer has to acknowledge a message. In whole seconds. The built-in default is 300.
              */
             leaseTime?: number | null;
+            /**
+             * Format: int32
+             * @description How long a transaction id is rejected as a duplicate. 0 or less turns that off. In whole seconds. The built-in default is 3600.
+             */
+            dedupWindowSeconds?: number | null;
+            /**
+             * Format: int32
+             * @description Hides every message for this long after its push. For a delay per message, use a timer. In whole seconds. The built-in default is 0.
+             */
+            delayedProcessing?: number | null;
+            /**
+             * Format: int32
+             * @description Holds a partition back until its oldest unconsumed message is this old, so that a burst arrives as one batch. In whole seconds. The built-in default is 0.
+             */
+            windowBuffer?: number | null;
+            /**
+             * Format: int32
+             * @description Lets a pop that finds fewer than batch messages wait this long for more. It applies to pops of a whole queue with wait=true and a batch above 1. It is clamped to between 0 and one minute. In whole milliseconds. The built-in default is 0.
+             */
+            minPopWaitTime?: number | null;
             /**
              * Format: int32
              * @description How often a message is redelivered after failed, per group. The next failure gives it up. The built-in default is 10.
@@ -3677,21 +3701,17 @@ export interface components {
              * @enum {string|null}
              */
             onExhausted?: "dlq" | "halt" | null;
+            /** @description If both this and dlqAfterMaxRetries are false, a message with no retry left is dropped instead of dead-lettered. An ack with dlq always dead-letters. The built-in default is true. */
+            deadLetterQueue?: boolean | null;
+            /** @description The same as deadLetterQueue. Either one is enough. The built-in default is true. */
+            dlqAfterMaxRetries?: boolean | null;
             /**
              * Format: int32
              * @description With this many messages pending, pushes are rejected with 429. The limit is soft, and 0 means none. The built-in default is 0.
              */
             maxSize?: number | null;
-            /**
-             * Format: int32
-             * @description Hides every message for this long after its push. For a delay per message, use a timer. In whole seconds. The built-in default is 0.
-             */
-            delayedProcessing?: number | null;
-            /**
-             * Format: int32
-             * @description Holds a partition back until its oldest unconsumed message is this old, so that a burst arrives as one batch. In whole seconds. The built-in default is 0.
-             */
-            windowBuffer?: number | null;
+            /** @description Turns retentionSeconds and completedRetentionSeconds on. The built-in default is false. */
+            retentionEnabled?: boolean | null;
             /**
              * Format: int32
              * @description Deletes messages older than this, whether or not they were consumed. 0 means never. In whole seconds. The built-in default is 0.
@@ -3707,33 +3727,13 @@ export interface components {
              * @description Deletes messages older than this within seconds, consumed or not, and regardless of retentionEnabled. They do not become dead letters. 0 means never. In whole seconds. The built-in default is 0.
              */
             maxWaitTimeSeconds?: number | null;
+            /** @description Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY. Once it is on, only a request of its own switches it off. The built-in default is false. */
+            encryptionEnabled?: boolean | null;
             /**
              * Format: int32
              * @description A pop by namespace or task takes from the queues with the highest priority first. The built-in default is 0.
              */
             priority?: number | null;
-            /**
-             * Format: int32
-             * @description Lets a pop that finds fewer than batch messages wait this long for more. It applies to pops of a whole queue with wait=true and a batch above 1. It is clamped to between 0 and one minute. In whole milliseconds. The built-in default is 0.
-             */
-            minPopWaitTime?: number | null;
-            /**
-             * Format: int32
-             * @description How long a transaction id is rejected as a duplicate. 0 or less turns that off. In whole seconds. The built-in default is 3600.
-             */
-            dedupWindowSeconds?: number | null;
-            /** @description If both this and dlqAfterMaxRetries are false, a message with no retry left is dropped instead of dead-lettered. An ack with dlq always dead-letters. The built-in default is true. */
-            deadLetterQueue?: boolean | null;
-            /** @description The same as deadLetterQueue. Either one is enough. The built-in default is true. */
-            dlqAfterMaxRetries?: boolean | null;
-            /** @description Turns retentionSeconds and completedRetentionSeconds on. The built-in default is false. */
-            retentionEnabled?: boolean | null;
-            /** @description Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY. Once it is on, only a request of its own switches it off. The built-in default is false. */
-            encryptionEnabled?: boolean | null;
-            /** @description A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty. */
-            namespace?: string | null;
-            /** @description A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty. */
-            task?: string | null;
             /**
              * Format: int32
              * @description Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds. The built-in default is 0.
@@ -3764,6 +3764,10 @@ export interface components {
         } | null;
         QueueOptions: {
             leaseTime: number;
+            dedupWindowSeconds: number;
+            delayedProcessing: number;
+            windowBuffer: number;
+            minPopWaitTime: number;
             retryLimit: number;
             retryDelay: number;
             retryBackoff: number;
@@ -3771,19 +3775,15 @@ export interface components {
             maxDeliveries: number;
             /** @enum {string} */
             onExhausted: "dlq" | "halt";
+            deadLetterQueue: boolean;
+            dlqAfterMaxRetries: boolean;
             maxSize: number;
-            delayedProcessing: number;
-            windowBuffer: number;
+            retentionEnabled: boolean;
             retentionSeconds: number;
             completedRetentionSeconds: number;
             maxWaitTimeSeconds: number;
-            priority: number;
-            minPopWaitTime: number;
-            dedupWindowSeconds: number;
-            deadLetterQueue: boolean;
-            dlqAfterMaxRetries: boolean;
-            retentionEnabled: boolean;
             encryptionEnabled: boolean;
+            priority: number;
             partitionIdleSeconds: number;
             fairnessSeparator: string;
             fairnessWeights: {
