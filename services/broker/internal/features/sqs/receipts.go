@@ -55,7 +55,7 @@ type receipt struct {
 	seconds int
 }
 
-// The errors for the results of store.SQSApplied.
+// The errors for the results of Applied.
 var (
 	deleteErrors = map[string]error{
 		"expired": InvalidParameterValue.Errorf("The value for parameter ReceiptHandle is invalid: the receipt handle has expired."),
