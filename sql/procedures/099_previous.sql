@@ -3,6 +3,45 @@
 --
 -- Locks: those of the functions that they call.
 
+-- The three ways to commit whole batches. The result of a round has no place for what a conflated lease has skipped.
+CREATE OR REPLACE FUNCTION queen.log_ack_round_v1(p_pids UUID[], p_groups TEXT[], p_ends BIGINT[], p_workers TEXT[], p_counts INTEGER[], p_hashes BYTEA[])
+RETURNS INTEGER[]
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    FOR i IN 1..cardinality(p_pids) LOOP
+        PERFORM FROM queen.log_consumers AS c WHERE c.partition_id = p_pids[i] AND c.consumer_group = p_groups[i] AND c.conflated;
+        IF FOUND THEN
+            p_workers[i] := NULL;
+        END IF;
+    END LOOP;
+    RETURN (SELECT array_agg(b.r_position) FROM queen.log_ack_batches_v1(p_pids, p_groups, p_ends, p_workers, p_counts, p_hashes) AS b);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_ack_multi_v2(
+    p_pids UUID[], p_groups TEXT[], p_ends BIGINT[], p_workers TEXT[], p_counts INT[], p_whole BOOLEAN, p_wait BOOLEAN, p_hashes BYTEA[],
+    OUT r_errors TEXT[], OUT r_skipped BIGINT[])
+LANGUAGE sql
+AS $$
+    SELECT array_agg(r.result ->> 'error' ORDER BY r.ord), array_agg((r.result ->> 'conflated')::BIGINT ORDER BY r.ord)
+    FROM jsonb_array_elements(queen.log_ack_multi_v1(p_pids::TEXT[], p_groups, p_ends, p_workers, p_counts, p_whole, p_wait, p_hashes) -> 'results')
+        WITH ORDINALITY AS r (result, ord)
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_ack_completed_v2(
+    p_partition_id UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA, p_last BIGINT, p_old INT8RANGE, p_old_ids BYTEA)
+RETURNS JSONB
+LANGUAGE sql
+AS $$
+    SELECT queen.log_ack_by_hash_v3(p_partition_id, p_group, p_worker, array_agg(x.h ORDER BY x.idx), NULL,
+        array_agg(p_last - octet_length(p_hashes) / 16 + 1 + x.idx ORDER BY x.idx) FILTER (WHERE p_last IS NOT NULL), p_old, p_old_ids)
+    FROM queen.log_unnest_hashes(p_hashes) AS x
+$$;
+
 -- The forms without encrypted errors.
 CREATE OR REPLACE FUNCTION queen.log_ack_by_hash_v2(
     p_partition_id UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA[], p_statuses TEXT[], p_offsets BIGINT[], p_old INT8RANGE, p_old_ids BYTEA,

@@ -28,6 +28,8 @@ type ackResult struct {
 	Worker   string       `json:"worker"`
 	Effects  AckEffects   `json:"effects"`
 	Purged   OffsetRange  `json:"purged"`
+	Locked   bool         `json:"locked"`
+	Slow     bool         `json:"slow"`
 
 	Detail    string `json:"detail"`
 	Halted    bool   `json:"halted"`
@@ -51,41 +53,6 @@ func (v ackResult) outcome() AckOutcome {
 	return out
 }
 
-func (s *Store) ack(ctx context.Context, name, call string, args ...any) (ackResult, error) {
-	var v ackResult
-	text, err := s.ackJSON(ctx, name, call, args...)
-	if err != nil {
-		return v, err
-	}
-	if err := json.Unmarshal(text, &v); err != nil {
-		return v, fmt.Errorf("%s: %w: %w", name, sqlcall.ErrUnreadable, err)
-	}
-	return v, nil
-}
-
-// allCompleted reports whether the statuses of n messages are all completed; nil counts as that.
-// It returns false for a wrong number of statuses, which the database then rejects.
-func allCompleted(statuses []AckStatus, n int) bool {
-	if statuses != nil && len(statuses) != n {
-		return false
-	}
-	for _, st := range statuses {
-		if st != AckCompleted && st != "" {
-			return false
-		}
-	}
-	return true
-}
-
-// joined concatenates hashes.
-func joined(hashes [][16]byte) []byte {
-	b := make([]byte, 0, len(hashes)*16)
-	for i := range hashes {
-		b = append(b, hashes[i][:]...)
-	}
-	return b
-}
-
 func split(hashes [][16]byte) [][]byte {
 	list := make([][]byte, len(hashes))
 	for i := range hashes {
@@ -104,14 +71,6 @@ func texts(statuses []AckStatus) []string {
 		list[i] = string(st)
 	}
 	return list
-}
-
-// released is the outcome of a positional ack, which ends the lease when it is
-// accepted.
-func released(v ackResult) AckOutcome {
-	out := v.outcome()
-	out.Released = v.OK
-	return out
 }
 
 // Cursor returns the committed offset of a group (log_cursor_v1).
@@ -187,12 +146,8 @@ func (s *Store) FindLeases(ctx context.Context, workers []string) (map[string][]
 // LeaseCompleted reports whether a worker's lease has ended by completing the messages with these hashes
 // (log_lease_completed_v1). end is the offset of the last one, or nil if the caller does not know it.
 func (s *Store) LeaseCompleted(ctx context.Context, at CursorKey, worker string, end *int64, hashes [][16]byte) (completed bool, err error) {
-	list := make([][]byte, len(hashes))
-	for i := range hashes {
-		list[i] = hashes[i][:]
-	}
 	err = sqlcall.ForAll(s.db).Row(ctx, "check an ack", `SELECT queen.log_lease_completed_v1($1, $2, $3, $4, $5)`,
-		[]any{at.PartitionID, at.Group, worker, end, list}, &completed)
+		[]any{at.PartitionID, at.Group, worker, end, split(hashes)}, &completed)
 	return completed, err
 }
 

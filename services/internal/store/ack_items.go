@@ -2,8 +2,8 @@ package store
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
+	"time"
 )
 
 // NoOffset marks, in a list of offsets, an item that has none.
@@ -90,30 +90,23 @@ type AckReport struct {
 	// Purged is a range of offsets whose ids the caller must read before it calls again. If it is
 	// not empty, nothing was applied.
 	Purged OffsetRange
+	// LeftOut is sqlcall.ErrLocked or ErrSlowAck if AckShared did not try the ack.
+	LeftOut error
 }
 
-// AckItems finds the messages that the items name and moves the cursor
-// (log_ack_by_hash_v3). Items that may be a whole completed batch go through
-// log_ack_completed_v2, which is quicker if they are.
-func (s *Store) AckItems(ctx context.Context, a AckItems) (AckReport, error) {
+// AckItems finds the messages that the items name and moves the cursor (log_ack_by_hash_v3). It returns
+// sqlcall.ErrLocked after waiting for the cursor for wait; 0 means no limit.
+func (s *Store) AckItems(ctx context.Context, a AckItems, wait time.Duration) (AckReport, error) {
 	var from, to *int64
 	var ids []byte
 	if a.Old != nil {
 		from, to, ids = &a.Old.From, &a.Old.To, a.Old.Hashes
 	}
-	const old = `CASE WHEN $4::bigint IS NOT NULL THEN int8range($4, $5) END, $6`
-	call, args := `SELECT queen.log_ack_by_hash_v3($1, $2, $3, $7, $8, $9, `+old+`, $10, $11, $12)`, []any{a.PartitionID, a.Group, a.Worker, from, to, ids}
-	if n := len(a.Hashes); allCompleted(a.Statuses, n) && (a.Offsets == nil || len(a.Offsets) == n && Consecutive(a.Offsets)) {
-		var last *int64
-		if a.Offsets != nil {
-			last = &a.Offsets[n-1]
-		}
-		call, args = `SELECT queen.log_ack_completed_v2($1, $2, $3, $7, $8, `+old+`)`, append(args, joined(a.Hashes), last)
-	} else {
-		c := columnsOf(a.Failures, s.db.Keys().Current())
-		args = append(args, split(a.Hashes), texts(a.Statuses), a.Offsets, c.Delays, c.Errors, c.Sealed)
-	}
-	v, err := s.ack(ctx, "ack", call, args...)
+	c := columnsOf(a.Failures, s.db.Keys().Current())
+	var v ackResult
+	err := s.lockingCursors(ctx, "ack", wait, &v,
+		`SELECT queen.log_ack_by_hash_v3($1, $2, $3, $4, $5, $6, CASE WHEN $7::bigint IS NOT NULL THEN int8range($7, $8) END, $9, $10, $11, $12)`,
+		a.PartitionID, a.Group, a.Worker, split(a.Hashes), texts(a.Statuses), a.Offsets, from, to, ids, c.Delays, c.Errors, c.Sealed)
 	if err != nil {
 		return AckReport{}, err
 	}
@@ -123,22 +116,26 @@ func (s *Store) AckItems(ctx context.Context, a AckItems) (AckReport, error) {
 // LateFailures is the result of AckLate.
 type LateFailures struct {
 	// Offsets is aligned with the items, or nil. It has those of the messages that were completed implicitly.
-	Offsets []*int64
+	Offsets []*int64 `json:"offsets"`
 	// Purged is a range that the caller must search itself for the items that have NoOffset.
-	Purged OffsetRange
+	Purged OffsetRange `json:"purged"`
 }
 
-// AckLate examines failures that an ack has reported without effect (log_ack_late_v1).
-func (s *Store) AckLate(ctx context.Context, at CursorKey, worker string, hashes [][16]byte, offsets []int64) (out LateFailures, err error) {
-	text, err := s.ackJSON(ctx, "late ack", `SELECT queen.log_ack_late_v1($1, $2, $3, $4, $5)`, at.PartitionID, at.Group, worker, split(hashes), offsets)
-	if err == nil {
-		err = json.Unmarshal(text, &out)
-	}
+// AckLate examines failures that an ack has reported without effect (log_ack_late_v1). wait is as for AckItems.
+func (s *Store) AckLate(ctx context.Context, at CursorKey, worker string, hashes [][16]byte, offsets []int64, wait time.Duration) (out LateFailures, err error) {
+	err = s.lockingCursors(ctx, "late ack", wait, &out, `SELECT queen.log_ack_late_v1($1, $2, $3, $4, $5)`, at.PartitionID, at.Group, worker, split(hashes), offsets)
 	return out, err
 }
 
 func (v ackResult) report() AckReport {
-	return AckReport{AckOutcome: v.outcome(), Effects: v.Effects, Purged: v.Purged}
+	r := AckReport{AckOutcome: v.outcome(), Effects: v.Effects, Purged: v.Purged}
+	switch {
+	case v.Locked:
+		r.LeftOut = errCursorBusy
+	case v.Slow:
+		r.LeftOut = ErrSlowAck
+	}
+	return r
 }
 
 // Consecutive reports whether there are offsets, none is NoOffset, and each is one above

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -22,17 +23,6 @@ var (
 	errCursorBusy = sqlcall.MarkLocked(&pgconn.PgError{Severity: "ERROR", Code: "55P03", Message: "another transaction has locked the cursor"})
 )
 
-// LeftOut returns ErrLocked or ErrSlowAck if AckShared did not try the ack, and nil otherwise.
-func (r *AckReport) LeftOut() error {
-	switch r.Error {
-	case AckBusy:
-		return errCursorBusy
-	case "slow":
-		return ErrSlowAck
-	}
-	return nil
-}
-
 // sharedAck is an element of the argument of log_ack_shared_v1.
 type sharedAck struct {
 	Partition uuid.UUID   `json:"pid"`
@@ -47,8 +37,8 @@ type sharedAck struct {
 }
 
 // AckShared is AckItems for several different cursors in one transaction (log_ack_shared_v1). It waits
-// for none of them; see AckReport.LeftOut. The reports are aligned with acks.
-func (s *Store) AckShared(ctx context.Context, acks []AckItems) ([]AckReport, error) {
+// for none of them; see AckReport.LeftOut. wait limits any other wait for a lock. The reports are aligned with acks.
+func (s *Store) AckShared(ctx context.Context, acks []AckItems, wait time.Duration) ([]AckReport, error) {
 	rows := make([]sharedAck, len(acks))
 	for i := range acks {
 		a, r := &acks[i], &rows[i]
@@ -65,13 +55,12 @@ func (s *Store) AckShared(ctx context.Context, acks []AckItems) ([]AckReport, er
 	if err != nil {
 		return nil, fmt.Errorf("encode acks: %w", err)
 	}
-	text, err := s.ackJSON(ctx, "shared ack", `SELECT queen.log_ack_shared_v1($1)`, string(body))
-	if err != nil {
+	var results []ackResult
+	if err := s.lockingCursors(ctx, "shared ack", wait, &results, `SELECT queen.log_ack_shared_v1($1)`, string(body)); err != nil {
 		return nil, err
 	}
-	var results []ackResult
-	if err := json.Unmarshal(text, &results); err != nil || len(results) != len(acks) {
-		return nil, fmt.Errorf("shared ack: %d results for %d acks: %w", len(results), len(acks), errors.Join(sqlcall.ErrUnreadable, err))
+	if len(results) != len(acks) {
+		return nil, fmt.Errorf("shared ack: %w: %d results for %d acks", sqlcall.ErrUnreadable, len(results), len(acks))
 	}
 	reports := make([]AckReport, len(results))
 	for i := range results {
@@ -81,7 +70,7 @@ func (s *Store) AckShared(ctx context.Context, acks []AckItems) ([]AckReport, er
 }
 
 // DLQShared is DLQHead for several different cursors in one transaction (log_dlq_shared_v2). A locked
-// cursor gets the error AckBusy. A payload that only the server finds unfit for jsonb fails the call
+// cursor is left out. A payload that only the server finds unfit for jsonb fails the call
 // with a Permanent error; DLQHead stores it. The outcomes are aligned with letters.
 func (s *Store) DLQShared(ctx context.Context, letters []DeadLetter) ([]DLQOutcome, error) {
 	n := len(letters)

@@ -20,6 +20,8 @@ type DLQOutcome struct {
 	Error string
 	Code  wire.AckCode
 	ID    uuid.UUID // of the dead-letter row
+	// Locked means that DLQShared left the dead letter out, because its cursor was locked.
+	Locked bool
 }
 
 // NotTheHead is the error for a dead letter with a Cause whose message no longer holds the

@@ -68,7 +68,7 @@ func KVError(err error) error {
 
 func kvPrecondition(pg *pgconn.PgError, cause error) *KVPreconditionError {
 	if pg.Hint != "" { // from log_transaction_keys_v1
-		cause = &TxRefused{Reason: TxReasonAckRejected, Code: wire.CodeAlreadyCommitted, Text: pg.Hint + "; " + rolledBack, cause: cause}
+		cause = &TxRejectedError{Reason: TxReasonAckRejected, Code: wire.CodeAlreadyCommitted, Text: pg.Hint + "; " + rolledBack, cause: cause}
 	}
 	var result struct {
 		Index   int             `json:"index"`

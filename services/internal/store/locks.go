@@ -2,11 +2,11 @@ package store
 
 import (
 	"context"
-	"encoding/json"
-	"slices"
+	"fmt"
 	"strconv"
 	"time"
 
+	"github.com/go-json-experiment/json"
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
@@ -15,37 +15,24 @@ import (
 // This file limits how long calls wait for a cursor, which queen.ack keeps locked for as long as an
 // application's transaction lasts (invariant application-delays-one-cursor).
 
-type cursorWaitKey struct{}
-
-// WithCursorWait returns a context in which AckItems, AckWhole, Transaction and StreamCycle wait at
-// most d for a cursor, and then fail with ErrLocked. d must be at least a millisecond.
-func WithCursorWait(ctx context.Context, d time.Duration) context.Context {
-	return context.WithValue(ctx, cursorWaitKey{}, d)
-}
-
-// scanAck is sqlcall.Caller.Row for a call that locks only cursors, and is a SELECT without further clauses. The
-// server evaluates the added condition first, which is cheaper than a second statement.
-func (s *Store) scanAck(ctx context.Context, name, call string, args []any, dest any) error {
-	wait, ok := ctx.Value(cursorWaitKey{}).(time.Duration)
-	if !ok {
-		return sqlcall.ForAll(s.db).Row(ctx, name, call, args, dest)
-	}
+// lockingCursors makes a call that locks only cursors, and decodes its JSON result into dest. The call must be a SELECT without
+// further clauses. The server evaluates the added condition first, which is cheaper than a second statement.
+func (s *Store) lockingCursors(ctx context.Context, name string, wait time.Duration, dest any, call string, args ...any) error {
 	call += ` WHERE set_config('lock_timeout', $` + strconv.Itoa(len(args)+1) + `::bigint::text, TRUE) IS NOT NULL`
-	return sqlcall.MarkLocked(sqlcall.ForAll(s.db).Row(ctx, name, call, append(slices.Clip(args), wait.Milliseconds()), dest))
-}
-
-// ackJSON is scanAck for a call that returns one JSON value.
-func (s *Store) ackJSON(ctx context.Context, name, call string, args ...any) (json.RawMessage, error) {
-	var out []byte
-	err := s.scanAck(ctx, name, call, args, &out)
-	return out, err
+	text, err := sqlcall.ForAll(s.db).JSON(ctx, name, call, append(args, wait.Milliseconds())...)
+	if err != nil {
+		return sqlcall.MarkLocked(err)
+	}
+	if err := json.Unmarshal(text, dest); err != nil {
+		return fmt.Errorf("%s: %w: %w", name, sqlcall.ErrUnreadable, err)
+	}
+	return nil
 }
 
 // cursorsLastJSON is c.JSON for a call that locks the given cursors after other rows
 // (log_await_cursors_v1).
-func cursorsLastJSON(ctx context.Context, c sqlcall.Caller, name string, tenant uuid.UUID, cursors []CursorKey, call string, args ...any) (json.RawMessage, error) {
-	wait, ok := ctx.Value(cursorWaitKey{}).(time.Duration)
-	if !ok || len(cursors) == 0 {
+func cursorsLastJSON(ctx context.Context, c sqlcall.Caller, name string, tenant uuid.UUID, cursors []CursorKey, wait time.Duration, call string, args ...any) ([]byte, error) {
+	if wait == 0 || len(cursors) == 0 {
 		return c.JSON(ctx, name, call, args...)
 	}
 	pids, groups := cursorColumns(cursors)

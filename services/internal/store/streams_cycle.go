@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -23,6 +24,8 @@ type Cycle struct {
 	Ack         *CycleAck `json:"ack"`    // nil for an idle flush
 	// ReleaseLease ends the lease. Ack then commits the whole batch, unless it names an earlier message.
 	ReleaseLease bool `json:"release_lease"`
+	// CursorWait is as in Transaction.
+	CursorWait time.Duration `json:"-"`
 }
 
 // StateOp writes or deletes one state row.
@@ -101,7 +104,7 @@ func (s *Store) StreamCycle(ctx context.Context, c Cycle) (CycleResult, error) {
 		cursors = []CursorKey{{c.PartitionID, c.Group}}
 	}
 	caller := sqlcall.For(s.db, c.Tenant).ConfirmedIf(func() bool { return c.Ack == nil })
-	text, err := cursorsLastJSON(ctx, caller, "stream cycle", c.Tenant, cursors,
+	text, err := cursorsLastJSON(ctx, caller, "stream cycle", c.Tenant, cursors, c.CursorWait,
 		`SELECT queen.log_streams_cycle_v1($1, $2) -> 0 -> 'result'`, body, c.Tenant)
 	if err != nil {
 		return CycleResult{}, err

@@ -28,10 +28,8 @@ const (
 	TxReasonTooLarge   = "payload_too_large"
 )
 
-// TxRefused reports a transaction that was rolled back because of its content.
-//
-//nolint:errname // the name is released
-type TxRefused struct {
+// TxRejectedError reports a transaction that was rolled back because of its content.
+type TxRejectedError struct {
 	Reason string
 	Text   string       // for the client; ends with "transaction rolled back"
 	Code   wire.AckCode // with TxReasonAckRejected
@@ -39,13 +37,13 @@ type TxRefused struct {
 }
 
 // Error implements error.
-func (e *TxRefused) Error() string { return e.Text }
+func (e *TxRejectedError) Error() string { return e.Text }
 
 // Is makes the error match sqlcall.ErrRejected.
-func (e *TxRefused) Is(target error) bool { return target == sqlcall.ErrRejected }
+func (e *TxRejectedError) Is(target error) bool { return target == sqlcall.ErrRejected }
 
 // Unwrap returns the database error.
-func (e *TxRefused) Unwrap() error { return e.cause }
+func (e *TxRejectedError) Unwrap() error { return e.cause }
 
 const (
 	// raisedByProcedure is PgError.Routine for a RAISE, as opposed to an error of PostgreSQL itself.
@@ -54,9 +52,9 @@ const (
 	rolledBack = "transaction rolled back"
 )
 
-// rejection converts a permanent database error into a TxRefused. It returns nil for any other
+// rejection converts a permanent database error into a TxRejectedError. It returns nil for any other
 // error, and for a suspension.
-func (t *Transaction) rejection(err error) *TxRefused {
+func (t *Transaction) rejection(err error) *TxRejectedError {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) || sqlcall.Classify(err) != sqlcall.Permanent || sqlcall.Ambiguous(err) || sqlcall.Suspended(err) {
 		return nil
@@ -65,13 +63,13 @@ func (t *Transaction) rejection(err error) *TxRefused {
 	switch {
 	case rejected != nil:
 	case pg.Code == "23505" && pg.ConstraintName == "": // raised by the procedure, not by an index
-		rejected = &TxRefused{Reason: TxReasonDuplicate, Text: pg.Message}
+		rejected = &TxRejectedError{Reason: TxReasonDuplicate, Text: pg.Message}
 	case pg.Code == sqlcall.CodeAckRejected:
-		rejected = &TxRefused{Reason: TxReasonAckRejected, Code: wire.AckCode(pg.ConstraintName), Text: pg.Message}
+		rejected = &TxRejectedError{Reason: TxReasonAckRejected, Code: wire.AckCode(pg.ConstraintName), Text: pg.Message}
 	case pg.Code == "22023":
-		rejected = &TxRefused{Reason: TxReasonMisaligned, Text: pg.Message}
+		rejected = &TxRejectedError{Reason: TxReasonMisaligned, Text: pg.Message}
 	default:
-		rejected = &TxRefused{Reason: TxReasonDBError, Text: pg.Message}
+		rejected = &TxRejectedError{Reason: TxReasonDBError, Text: pg.Message}
 	}
 	rejected.cause = err
 	if !strings.HasSuffix(rejected.Text, rolledBack) {
@@ -82,7 +80,7 @@ func (t *Transaction) rejection(err error) *TxRefused {
 
 // kvOrTimerRejection converts an error of the key or timer operations. It returns nil if the
 // transaction has none, or if they did not cause the error.
-func (t *Transaction) kvOrTimerRejection(pg *pgconn.PgError) *TxRefused {
+func (t *Transaction) kvOrTimerRejection(pg *pgconn.PgError) *TxRejectedError {
 	if len(t.KV) == 0 && len(t.Timers) == 0 {
 		return nil
 	}
@@ -90,13 +88,13 @@ func (t *Transaction) kvOrTimerRejection(pg *pgconn.PgError) *TxRefused {
 	switch {
 	case pg.TableName == "kv" && errors.As(KVError(pg), &kv):
 		if kv.TooLarge {
-			return &TxRefused{Reason: TxReasonTooLarge, Text: kv.Error()}
+			return &TxRejectedError{Reason: TxReasonTooLarge, Text: kv.Error()}
 		}
-		return &TxRefused{Reason: TxReasonBadRequest, Text: kv.Error()}
+		return &TxRejectedError{Reason: TxReasonBadRequest, Text: kv.Error()}
 	case pg.Routine == raisedByProcedure && pg.TableName != "log_timers":
 		return nil
 	case sqlcall.UnstorableJSON(pg): // includes 22023 from the timer procedure and from the base64 decoder
-		return &TxRefused{Reason: TxReasonBadRequest, Text: pg.Message}
+		return &TxRejectedError{Reason: TxReasonBadRequest, Text: pg.Message}
 	}
 	return nil
 }
@@ -149,11 +147,11 @@ func (t Transaction) encode(key *envelope.Key) ([]byte, error) {
 	for i := range t.Acks {
 		a := &t.Acks[i]
 		if len(a.Statuses) != len(a.Hashes) {
-			return nil, &TxRefused{Reason: TxReasonMisaligned, Text: fmt.Sprintf("ack %d has %d hashes and %d statuses; %s",
+			return nil, &TxRejectedError{Reason: TxReasonMisaligned, Text: fmt.Sprintf("ack %d has %d hashes and %d statuses; %s",
 				i, len(a.Hashes), len(a.Statuses), rolledBack)}
 		}
 		if a.Offsets != nil && len(a.Offsets) != len(a.Hashes) {
-			return nil, &TxRefused{Reason: TxReasonMisaligned, Text: fmt.Sprintf("ack %d has %d hashes and %d offsets; %s",
+			return nil, &TxRejectedError{Reason: TxReasonMisaligned, Text: fmt.Sprintf("ack %d has %d hashes and %d offsets; %s",
 				i, len(a.Hashes), len(a.Offsets), rolledBack)}
 		}
 		acks[i] = a.encode(key)
@@ -167,7 +165,7 @@ func (t Transaction) encode(key *envelope.Key) ([]byte, error) {
 			continue
 		}
 		if !json.Valid(ops) {
-			return nil, &TxRefused{Reason: TxReasonBadRequest, Text: fmt.Sprintf("%s is not valid JSON; %s", name, rolledBack)}
+			return nil, &TxRejectedError{Reason: TxReasonBadRequest, Text: fmt.Sprintf("%s is not valid JSON; %s", name, rolledBack)}
 		}
 		request[name] = ops
 	}
@@ -195,9 +193,9 @@ func (a *TxAck) encode(key *envelope.Key) txAckJSON {
 }
 
 // Transaction applies pushes, acks, key operations and timer operations atomically
-// (log_transaction_wire_v1). It returns *TxRefused if the request is rejected, and *KVPreconditionError
+// (log_transaction_wire_v1). It returns *TxRejectedError if the request is rejected, and *KVPreconditionError
 // if a required key write fails its condition. In both cases nothing is written. A *KVPreconditionError
-// wraps a *TxRefused if an ack had also been applied before.
+// wraps a *TxRejectedError if an ack had also been applied before.
 func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResult, error) {
 	body, err := t.encode(s.db.Keys().Current())
 	if err != nil {
@@ -208,7 +206,7 @@ func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResu
 		cursors[i] = CursorKey{t.Acks[i].PartitionID, t.Acks[i].Group}
 	}
 	caller := sqlcall.For(s.db, t.Tenant).ConfirmedIf(func() bool { return len(t.Pushes)+len(t.Acks) == 0 })
-	text, err := cursorsLastJSON(ctx, caller, "transaction", t.Tenant, cursors, `SELECT queen.log_transaction_wire_v1($1)`, body)
+	text, err := cursorsLastJSON(ctx, caller, "transaction", t.Tenant, cursors, t.CursorWait, `SELECT queen.log_transaction_wire_v1($1)`, body)
 	if err != nil {
 		var lost *KVPreconditionError
 		if errors.As(KVError(err), &lost) {

@@ -258,7 +258,7 @@ type AckFailure struct {
 type AckOutcome struct {
 	OK       bool
 	Error    string
-	Code     wire.AckCode // of Error; AckWhole has none for several rows
+	Code     wire.AckCode // of Error
 	Acked    int64        // offsets the cursor moved over
 	Offset   int64        // new cursor; with DLQ set, the offset of the poison message
 	Released bool         // the lease ended with this call
@@ -282,9 +282,6 @@ type AckOutcome struct {
 	Stale      []int
 	Unresolved []int
 }
-
-// AckBusy is the error for a locked row that AckWhole skipped.
-const AckBusy = "busy"
 
 // CursorKey names one cursor.
 type CursorKey struct {
@@ -367,6 +364,8 @@ type Transaction struct {
 	Timers      json.RawMessage // an array, or empty
 	ProducerSub string          // the authenticated caller that schedules the timers, or ""
 	Digests     []byte          // identify the client's request, so that the database recognises a repeat; may be nil
+	// CursorWait is how long the call waits for a cursor before it fails with sqlcall.ErrLocked; 0 means no limit.
+	CursorWait time.Duration
 }
 
 // TransactionResult is the outcome of a committed transaction. The ack, key and timer results are

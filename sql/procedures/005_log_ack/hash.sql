@@ -11,6 +11,14 @@ AS $$
     SELECT jsonb_build_object('ok', FALSE, 'purged', jsonb_build_object('from', lower(p_purged), 'to', upper(p_purged)))
 $$;
 
+-- Reports whether every status means that its message is completed. No statuses mean the same.
+CREATE OR REPLACE FUNCTION queen.log_all_completed_v1(p_statuses TEXT[])
+RETURNS BOOLEAN
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT (p_statuses <@ ARRAY['', 'completed', 'success', 'acked', 'ok']) IS NOT FALSE
+$$;
+
 -- Applies an ack under the cursor's lock, using the offsets that log_ack_seek_v2 found. Completing an
 -- offset completes everything below it. The lowest item with a signal (dlq, unprocessable, failed or retry,
 -- in that precedence at one offset) stops the cursor below itself and decides what happens to the lease.
@@ -29,8 +37,7 @@ $$;
 --
 -- "effects" reports the outcome of each item, and is omitted if all were completed: applied, head (the
 -- signal that took effect), unapplied (at or after that signal), noop (completed, at or below the
--- cursor), stale (a signal at or below the cursor), mismatched, outside or unresolved. The lists of
--- hashes carry part of the same information for brokers of generation 5.
+-- cursor), stale (a signal at or below the cursor), mismatched, outside or unresolved.
 CREATE OR REPLACE FUNCTION queen.log_ack_decide_v3(
     p_partition_id UUID,
     p_group        TEXT,
@@ -78,7 +85,7 @@ DECLARE
     v_new         BIGINT;
     v_delta       BIGINT;
     v_skipped     BIGINT;
-    v_lists       JSONB;
+    v_result      JSONB := '{}';
 BEGIN
     IF cardinality(p_statuses) <> v_n OR cardinality(p_offsets) <> v_n THEN
         RAISE EXCEPTION 'QACK misaligned arrays: % hashes, % statuses, % offsets', v_n, cardinality(p_statuses), cardinality(p_offsets)
@@ -121,17 +128,16 @@ BEGIN
     END IF;
 
     IF v_n > 0 AND c.batch_end IS NOT NULL AND v_failed IS NULL AND 0 <= ALL (v_offs)
-       AND (p_statuses IS NULL OR p_statuses <@ ARRAY['', 'completed', 'success', 'acked', 'ok']) THEN
+       AND queen.log_all_completed_v1(p_statuses) THEN
         -- Fast path for the usual case: every item is completed and lies in the batch.
         v_new := v_offs[1];
         IF v_n > 1 THEN
             SELECT max(u.off) INTO v_new FROM unnest(v_offs) AS u (off);
         END IF;
-        v_lists := '{"noopHashes": [], "staleHashes": [], "unresolvedHashes": []}';
     ELSE
         -- Classify each status as 'ok', a signal, or NULL if it is unknown.
         SELECT array_agg(CASE
-                   WHEN COALESCE(u.status, '') IN ('', 'completed', 'success', 'acked', 'ok') THEN 'ok'
+                   WHEN queen.log_all_completed_v1(ARRAY[COALESCE(u.status, '')]) THEN 'ok'
                    WHEN u.status IN ('failed', 'dlq', 'unprocessable', 'retry') THEN u.status
                END ORDER BY u.ord)
         INTO v_kinds
@@ -149,14 +155,10 @@ BEGIN
         END IF;
 
         SELECT COALESCE(max(i.off) FILTER (WHERE i.effect = 'applied'), c.committed),
-               jsonb_build_object(
-                   'effects', jsonb_agg(i.effect ORDER BY i.ord),
-                   'noopHashes', COALESCE(jsonb_agg(encode(i.h, 'hex') ORDER BY i.ord) FILTER (WHERE i.effect = 'noop'), '[]'),
-                   'staleHashes', COALESCE(jsonb_agg(encode(i.h, 'hex') ORDER BY i.ord) FILTER (WHERE i.effect = 'stale'), '[]'),
-                   'unresolvedHashes', COALESCE(jsonb_agg(encode(i.h, 'hex') ORDER BY i.ord) FILTER (WHERE i.effect = 'unresolved'), '[]'))
-        INTO v_new, v_lists
+               jsonb_build_object('effects', jsonb_agg(i.effect ORDER BY i.ord))
+        INTO v_new, v_result
         FROM (
-            SELECT u.h, u.off, u.ord, CASE
+            SELECT u.off, u.ord, CASE
                 WHEN u.off IS NULL THEN 'unresolved'
                 WHEN u.off = -3 THEN 'outside'
                 WHEN u.off = -2 THEN 'mismatched'
@@ -165,7 +167,7 @@ BEGIN
                 WHEN u.ord = v_head AND c.batch_end IS NOT NULL THEN 'head'
                 WHEN u.kind = 'ok' AND (u.off > least(v_signal_off - 1, v_failed)) IS NOT TRUE THEN 'applied'
                 ELSE 'unapplied' END AS effect
-            FROM unnest(p_hashes, v_kinds, v_offs) WITH ORDINALITY AS u (h, kind, off, ord)
+            FROM unnest(v_kinds, v_offs) WITH ORDINALITY AS u (kind, off, ord)
         ) AS i;
     END IF;
     v_delta := greatest(v_new - c.committed, 0);
@@ -231,7 +233,7 @@ BEGIN
 
     IF c.conflated AND v_action IN ('complete', 'dead_letter', 'drop') THEN
         v_skipped := greatest(c.batch_end - c.committed - 1, 0);
-        v_lists := v_lists || jsonb_build_object('conflated', v_skipped);
+        v_result := v_result || jsonb_build_object('conflated', v_skipped);
     END IF;
 
     IF v_action = 'halt' OR v_delay IS NOT NULL THEN
@@ -247,7 +249,7 @@ BEGIN
             -- attempt_count belongs to the first message of the batch.
             failed_attempts = greatest(v_retries + 1, CASE WHEN c.conflated OR v_signal_off = c.attempt_offset THEN c.attempt_count END)
         WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
-        v_lists := v_lists || jsonb_build_object('halted', v_action = 'halt', 'delayMs', COALESCE(v_delay, 0),
+        v_result := v_result || jsonb_build_object('halted', v_action = 'halt', 'delayMs', COALESCE(v_delay, 0),
             'queue', v_queue.name, 'partition', v_partition);
     ELSIF v_new >= v_awaited THEN
         UPDATE queen.log_consumers AS l
@@ -255,7 +257,7 @@ BEGIN
             batch_retry_count = COALESCE(v_max_retries, 0), retry_counts = NULLIF(v_counts, '{}'),
             retry_at = NULL, failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL
         WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
-        v_lists := v_lists || '{"waitEnded": true}';
+        v_result := v_result || '{"waitEnded": true}';
     ELSIF v_action <> 'advance' OR v_delta > 0 THEN
         UPDATE queen.log_consumers AS l
         SET committed = v_new,
@@ -276,7 +278,7 @@ BEGIN
         WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
     END IF;
 
-    RETURN v_lists || jsonb_build_object('ok', TRUE, 'acked', v_delta, 'released', v_end) || CASE v_action
+    RETURN v_result || jsonb_build_object('ok', TRUE, 'acked', v_delta, 'released', v_end) || CASE v_action
         WHEN 'dead_letter' THEN jsonb_build_object('dlq', TRUE, 'off', v_signal_off,
             'partitionId', p_partition_id, 'group', p_group, 'worker', c.worker_id)
         WHEN 'drop' THEN jsonb_build_object('dropped', TRUE, 'off', v_signal_off)
@@ -284,7 +286,28 @@ BEGIN
 END
 $$;
 
+-- Reports whether there are p_n offsets, none is negative, and each is one above the one before it.
+CREATE OR REPLACE FUNCTION queen.log_consecutive_v1(p_offsets BIGINT[], p_n INTEGER)
+RETURNS BOOLEAN
+LANGUAGE plpgsql IMMUTABLE
+AS $$
+BEGIN
+    IF (cardinality(p_offsets) = p_n AND 0 <= ALL (p_offsets)) IS NOT TRUE THEN
+        RETURN FALSE;
+    END IF;
+    FOR i IN 2..p_n LOOP
+        IF p_offsets[i] - p_offsets[i - 1] <> 1 THEN
+            RETURN FALSE;
+        END IF;
+    END LOOP;
+    RETURN TRUE;
+END
+$$;
+
 -- Acknowledges messages by the hashes of their transaction ids.
+--
+-- Completed items are often all that is left of their batch, in order, although the caller could not know that. Their
+-- hashes then equal the sidecar's byte for byte, and log_ack_batches_v1 commits them at about a third of the cost.
 CREATE OR REPLACE FUNCTION queen.log_ack_by_hash_v3(
     p_partition_id UUID,
     p_group        TEXT,
@@ -302,63 +325,26 @@ RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    s RECORD;
+    v_n    INT := cardinality(p_hashes);
+    v_last BIGINT := p_offsets[v_n];
+    v_end  BIGINT;
+    s      RECORD;
 BEGIN
+    -- log_ack_batches_v1 checks only the last offset, and takes 0 for an unknown one.
+    IF v_n > 0 AND queen.log_all_completed_v1(p_statuses) AND COALESCE(cardinality(p_statuses), v_n) = v_n
+       AND (p_offsets IS NULL OR v_last > 0 AND queen.log_consecutive_v1(p_offsets, v_n)) THEN
+        SELECT b.r_end INTO v_end
+        FROM queen.log_ack_batches_v1(ARRAY[p_partition_id], ARRAY[p_group], ARRAY[COALESCE(v_last, 0)], ARRAY[COALESCE(p_worker, '')], ARRAY[v_n],
+            ARRAY[(SELECT string_agg(u.h, ''::BYTEA) FROM unnest(p_hashes) AS u (h))]) AS b;
+        IF FOUND THEN
+            RETURN jsonb_build_object('ok', TRUE, 'acked', v_n, 'released', TRUE, 'off', v_end);
+        END IF;
+    END IF;
     s := queen.log_ack_seek_v2(p_partition_id, p_group, p_worker, p_hashes, p_offsets, p_old, p_old_ids);
     IF s.o_purged IS NOT NULL THEN
         RETURN queen.log_ack_purged_v1(s.o_purged);
     END IF;
     RETURN queen.log_ack_decide_v3(p_partition_id, p_group, p_worker, p_hashes, p_statuses, p_offsets, p_old, p_old_ids,
         s.o_committed, s.o_batch_end, s.o_offs, p_delays, p_errors, p_sealed);
-END
-$$;
-
--- Does the same as log_ack_by_hash_v3 for completed messages. p_hashes has their concatenated 16-byte
--- hashes. If the items carry offsets, these are consecutive and end at p_last; otherwise p_last is NULL.
---
--- Usually the items are a whole batch, in order, that another broker delivered. Their hashes then equal
--- the sidecar's byte for byte, and the ack is a single UPDATE at about a third of the cost. The UPDATE
--- repeats the comparison if the row has changed concurrently.
-CREATE OR REPLACE FUNCTION queen.log_ack_completed_v2(
-    p_partition_id UUID,
-    p_group        TEXT,
-    p_worker       TEXT,
-    p_hashes       BYTEA,
-    p_last         BIGINT,
-    p_old          INT8RANGE,
-    p_old_ids      BYTEA
-)
-RETURNS JSONB
-LANGUAGE plpgsql
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-AS $$
-DECLARE
-    v_active  BOOLEAN := queen.require_active_partitions_v1(ARRAY[p_partition_id]);
-    v_n       BIGINT := octet_length(p_hashes) / 16;
-    v_off     BIGINT;
-    v_hashes  BYTEA[] := ARRAY[p_hashes];
-    v_offsets BIGINT[] := ARRAY[p_last];
-BEGIN
-    UPDATE queen.log_consumers AS l
-    SET committed = l.batch_end, worker_id = NULL, lease_expires_at = NULL, batch_end = NULL, batch_retry_count = 0,
-        attempt_offset = NULL, attempt_count = 0, total_consumed = l.total_consumed + v_n
-    WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
-      AND queen.log_lease_fault_v1(p_worker, l.worker_id, l.lease_expires_at) IS NULL
-      AND (p_last IS NULL OR p_last = l.batch_end) AND l.conflated IS NOT TRUE
-      AND NOT queen.log_partition_deleted_v1(p_partition_id)
-      -- A missing sidecar row makes the stored hashes shorter than the batch, so they cannot match.
-      AND l.batch_end - l.committed = v_n
-      AND p_hashes = (SELECT s.hashes FROM queen.log_span_hashes_v1(l.partition_id, l.committed, l.batch_end) AS s)
-    RETURNING l.committed INTO v_off;
-    IF FOUND THEN
-        RETURN jsonb_build_object('ok', TRUE, 'acked', v_n, 'released', TRUE, 'off', v_off);
-    END IF;
-    -- The ack of a single message out of a batch is common, and needs no unnesting.
-    IF v_n IS DISTINCT FROM 1 THEN
-        SELECT array_agg(x.h), array_agg(p_last - v_n + 1 + x.idx) INTO v_hashes, v_offsets
-        FROM queen.log_unnest_hashes(p_hashes) AS x;
-    END IF;
-    RETURN queen.log_ack_by_hash_v3(p_partition_id, p_group, p_worker, v_hashes, NULL, v_offsets, p_old, p_old_ids);
 END
 $$;

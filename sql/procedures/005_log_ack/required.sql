@@ -26,7 +26,8 @@ BEGIN
 END
 $$;
 
--- Returns the results of log_ack_multi_v2 as JSON, for ids given as text.
+-- Calls log_ack_at_v1 for each position of the arrays, in the lock order, and returns the results in input order. Without
+-- p_wait, a locked cursor gets the error "busy". A row with p_hashes is named as in log_ack_batches_v1.
 CREATE OR REPLACE FUNCTION queen.log_ack_multi_v1(
     p_pids    TEXT[],
     p_groups  TEXT[],
@@ -39,10 +40,14 @@ CREATE OR REPLACE FUNCTION queen.log_ack_multi_v1(
 )
 RETURNS JSONB
 LANGUAGE plpgsql
+SET enable_seqscan = off
 AS $$
 DECLARE
-    v_n INT := COALESCE(cardinality(p_pids), 0);
-    r   RECORD;
+    v_n       INT := COALESCE(cardinality(p_pids), 0);
+    v_results JSONB[] := array_fill(NULL::JSONB, ARRAY[v_n]);
+    v_result  JSONB;
+    v_pid     UUID;
+    i         INT;
 BEGIN
     IF ROW (v_n, v_n, v_n, v_n) IS DISTINCT FROM ROW (
         COALESCE(cardinality(p_groups), 0), COALESCE(cardinality(p_ends), 0),
@@ -52,26 +57,45 @@ BEGIN
             cardinality(p_groups), cardinality(p_ends), cardinality(p_workers), cardinality(p_counts)
             USING ERRCODE = 'invalid_parameter_value';
     END IF;
-    IF v_n = 0 THEN
-        RETURN '{"ok": true, "results": []}';
-    END IF;
-    r := queen.log_ack_multi_v2(p_pids::UUID[], p_groups, p_ends, p_workers, p_counts, p_whole, p_wait, p_hashes);
-    RETURN (
-        SELECT jsonb_build_object('ok', TRUE, 'results', jsonb_agg(
-            jsonb_build_object('ok', u.error IS NULL, 'error', u.error,
-                'acked', CASE WHEN u.error IS NULL AND (u.upto IS NOT NULL OR u.hashes IS NOT NULL) THEN greatest(u.n, 0) ELSE 0 END)
-            || CASE WHEN u.skipped IS NULL THEN '{}' ELSE jsonb_build_object('conflated', u.skipped) END ORDER BY u.ord))
-        FROM unnest(r.r_errors, r.r_skipped, p_ends, p_counts, p_hashes) WITH ORDINALITY AS u (error, skipped, upto, n, hashes, ord));
+    FOR i, v_pid IN SELECT k, p_pids[k]::UUID FROM generate_series(1, v_n) AS k ORDER BY 2, p_groups[k] COLLATE "C", 1 LOOP
+        IF p_wait THEN
+            PERFORM FROM queen.log_consumers AS c WHERE c.partition_id = v_pid AND c.consumer_group = p_groups[i] FOR UPDATE;
+        END IF;
+        IF NOT p_wait AND NOT queen.log_try_cursor_v1(v_pid, p_groups[i]) THEN
+            v_result := '{"error": "busy"}';
+        ELSIF p_hashes[i] IS NULL THEN
+            v_result := queen.log_ack_at_v1(v_pid, p_groups[i], p_workers[i], p_ends[i], TRUE, p_counts[i], p_whole) - 'code';
+        ELSIF EXISTS (SELECT FROM queen.log_ack_batches_v1(
+            ARRAY[v_pid], p_groups[i:i], ARRAY[COALESCE(p_ends[i], 0)], p_workers[i:i], p_counts[i:i], p_hashes[i:i])
+        ) THEN
+            v_result := jsonb_build_object('ok', TRUE, 'acked', greatest(p_counts[i], 0));
+        ELSE
+            v_result := '{"error": "not the leased batch"}';
+        END IF;
+        v_results[i] := '{"ok": false, "error": null, "acked": 0}' || v_result;
+    END LOOP;
+    RETURN jsonb_build_object('ok', TRUE, 'results', v_results);
 END
 $$;
 
--- log_ack_by_hash_v3 for a caller that has neither offsets nor ids read from segments.
+-- log_ack_by_hash_v3 for a caller that has neither offsets nor ids read from segments. An accepted ack lists the
+-- hashes of the items without effect.
 CREATE OR REPLACE FUNCTION queen.log_ack_by_hash_v1(
     p_partition_id UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA[], p_statuses TEXT[])
 RETURNS JSONB
-LANGUAGE sql
+LANGUAGE plpgsql
 AS $$
-    SELECT queen.log_ack_by_hash_v3(p_partition_id, p_group, p_worker, p_hashes, p_statuses, NULL, NULL, NULL)
+DECLARE
+    v_result JSONB := queen.log_ack_by_hash_v3(p_partition_id, p_group, p_worker, p_hashes, p_statuses, NULL, NULL, NULL);
+BEGIN
+    IF v_result -> 'ok' = 'false' THEN
+        RETURN v_result;
+    END IF;
+    RETURN v_result || (
+        SELECT jsonb_object_agg(e.effect || 'Hashes', ARRAY(
+            SELECT encode(p_hashes[k], 'hex') FROM generate_subscripts(p_hashes, 1) AS k WHERE v_result -> 'effects' ->> (k - 1) = e.effect ORDER BY k))
+        FROM unnest(ARRAY['noop', 'stale', 'unresolved']) AS e (effect));
+END
 $$;
 
 -- log_dlq_head_v3 for a message that is not encrypted and has no headers.

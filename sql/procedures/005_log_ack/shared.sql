@@ -5,6 +5,21 @@
 -- no-head-of-line-blocking). No cursor may occur twice in a call, because its second update would lock
 -- the partition row (see ack.sql).
 
+-- Locks a cursor without waiting. Returns FALSE if another transaction has it locked, and TRUE
+-- otherwise, also for a cursor that does not exist.
+CREATE OR REPLACE FUNCTION queen.log_try_cursor_v1(p_pid UUID, p_group TEXT)
+RETURNS BOOLEAN
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    PERFORM FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group FOR UPDATE SKIP LOCKED;
+    IF FOUND THEN
+        RETURN TRUE;
+    END IF;
+    RETURN NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group);
+END
+$$;
+
 -- Reports whether log_ack_seek_v2 may have to search a long sidecar, because an id is not near the cursor.
 CREATE OR REPLACE FUNCTION queen.log_ack_searches_far_v1(p_pid UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA[])
 RETURNS BOOLEAN
@@ -31,8 +46,8 @@ END
 $$;
 
 -- Calls log_ack_by_hash_v3 for each element of p_acks, and returns the results in order. An ack that
--- would delay the others changes nothing: its error is "busy" if its cursor is locked, and "slow" if
--- it needs a long search.
+-- would delay the others changes nothing: its result has "locked" if its cursor is locked, and "slow" if
+-- it needs a long search. Brokers of generation 8 read that from the error text, here and in log_dlq_shared_v2.
 CREATE OR REPLACE FUNCTION queen.log_ack_shared_v1(p_acks JSONB)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -50,12 +65,12 @@ BEGIN
             offsets BIGINT[], purged INT8RANGE, ids TEXT, delays INTEGER[], errors TEXT[], "sealedErrors" JSONB)
     LOOP
         IF (0 <= ALL (a.offsets)) IS NOT TRUE AND queen.log_ack_searches_far_v1(a.pid, a.grp, a.worker, a.hashes) THEN
-            v_result := '{"ok": false, "error": "slow"}';
+            v_result := '{"ok": false, "slow": true, "error": "slow"}';
         ELSIF queen.log_try_cursor_v1(a.pid, a.grp) THEN
             v_result := queen.log_ack_by_hash_v3(a.pid, a.grp, a.worker, a.hashes, a.statuses, a.offsets,
                 a.purged, decode(a.ids, 'base64'), a.delays, a.errors, a."sealedErrors");
         ELSE
-            v_result := '{"ok": false, "error": "busy"}';
+            v_result := '{"ok": false, "locked": true, "error": "busy"}';
         END IF;
         v_results := array_append(v_results, v_result);
     END LOOP;
@@ -64,7 +79,7 @@ END
 $$;
 
 -- Calls log_dlq_head_v3 for each position of the arrays, in which an empty key id, cause, payload,
--- header object, envelope or error cause stands for NULL. Returns {"results": [...]}, with the error "busy" for a locked cursor.
+-- header object, envelope or error cause stands for NULL. Returns {"results": [...]}, with "locked" for a locked cursor.
 -- If payloads must be encrypted first, it changes nothing and returns {"encrypt": [positions from 0]}.
 CREATE OR REPLACE FUNCTION queen.log_dlq_shared_v2(
     p_pids UUID[], p_groups TEXT[], p_workers TEXT[], p_offs BIGINT[], p_message_ids UUID[], p_txns TEXT[],
@@ -94,7 +109,7 @@ BEGIN
                 NULLIF(p_payloads[n], '')::JSONB, p_errors[n], NULLIF(p_key_ids[n], ''), NULLIF(p_causes[n], ''), NULLIF(p_headers[n], '')::JSONB,
                 NULLIF(p_sealed_errors[n], '')::JSONB, NULLIF(p_error_causes[n], ''));
         ELSE
-            v_result := '{"ok": false, "error": "busy"}';
+            v_result := '{"ok": false, "locked": true, "error": "busy"}';
         END IF;
         v_results := array_append(v_results, v_result);
     END LOOP;

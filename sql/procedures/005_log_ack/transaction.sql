@@ -102,9 +102,12 @@ BEGIN
             concat_ws('; ', COALESCE(v_result ->> 'error', 'partition not found'), v_result ->> 'detail')
             USING ERRCODE = 'QT001', CONSTRAINT = COALESCE(v_result ->> 'code', 'consumer_not_found');
     END IF;
-    IF v_result -> 'unresolvedHashes' <> '[]' THEN
+    IF v_result -> 'effects' ? 'unresolved' THEN
         RAISE EXCEPTION 'QTXN ack references unknown transactionId; transaction rolled back'
-            USING ERRCODE = 'QT001', CONSTRAINT = 'unknown_message', DETAIL = (v_result -> 'unresolvedHashes')::TEXT;
+            USING ERRCODE = 'QT001', CONSTRAINT = 'unknown_message', DETAIL = (
+                SELECT jsonb_agg(p_ack -> 'acks' -> (e.ord::INT - 1) -> 'h' ORDER BY e.ord)
+                FROM jsonb_array_elements_text(v_result -> 'effects') WITH ORDINALITY AS e (effect, ord)
+                WHERE e.effect = 'unresolved');
     END IF;
     IF v_result -> 'effects' ?| ARRAY['mismatched', 'outside'] THEN
         RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back', (

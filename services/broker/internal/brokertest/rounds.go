@@ -3,6 +3,7 @@ package brokertest
 import (
 	"context"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/services/broker/internal/limits"
@@ -13,10 +14,10 @@ import (
 // RoundStore is a round.Store that makes one call for each part of a round. A test sets the functions that it needs.
 type RoundStore struct {
 	Push  func(ctx context.Context, segments []store.PushSegment, wait store.LockWait) ([]store.PushVerdict, error)
-	Ack   func(ctx context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error)
+	Ack   func(ctx context.Context, rows []store.AckRow) ([]store.BatchOutcome, error)
 	Claim func(ctx context.Context, claims []*round.Claim) error
-	// DeclinesAcks has rounds leave every ack to a transaction of its own, so that Ack sees it once.
-	DeclinesAcks bool
+	// AbortsAcks has every round with acks fail, which leaves them to a transaction of their own, so that Ack sees them once.
+	AbortsAcks bool
 }
 
 // Commit implements round.Store.
@@ -24,14 +25,11 @@ func (s RoundStore) Commit(ctx context.Context, w *round.Work) (err error) {
 	if len(w.Segments) > 0 {
 		w.Verdicts, err = s.Push(ctx, w.Segments, store.SkipLocked)
 	}
-	if s.DeclinesAcks {
-		w.Acked = make([]bool, len(w.Acks))
-	} else if len(w.Acks) > 0 && err == nil {
-		var outcomes []store.AckOutcome
-		outcomes, err = s.Ack(ctx, w.Acks, false)
-		for _, o := range outcomes {
-			w.Acked = append(w.Acked, o.OK)
-		}
+	if s.AbortsAcks && len(w.Acks) > 0 {
+		return &pgconn.PgError{Severity: "ERROR", Code: "40001", Message: "the round was aborted"}
+	}
+	if len(w.Acks) > 0 && err == nil {
+		w.Acked, err = s.Ack(ctx, w.Acks)
 	}
 	if len(w.Claims) > 0 && err == nil {
 		err = s.Claim(ctx, w.Claims)
@@ -40,8 +38,8 @@ func (s RoundStore) Commit(ctx context.Context, w *round.Work) (err error) {
 }
 
 // AckWhole implements round.Store.
-func (s RoundStore) AckWhole(ctx context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error) {
-	return s.Ack(ctx, rows, wait)
+func (s RoundStore) AckWhole(ctx context.Context, rows []store.AckRow) ([]store.BatchOutcome, error) {
+	return s.Ack(ctx, rows)
 }
 
 // Rounds returns a Runner without metrics, for three rounds at once.

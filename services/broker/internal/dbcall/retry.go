@@ -121,10 +121,10 @@ const (
 
 // WhileLocked calls op with a limit on its waits for cursors, and repeats it until the deadline while
 // it fails with sqlcall.ErrLocked. op must acquire its admission slot itself, so that the pauses hold none.
-func WhileLocked(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
+func WhileLocked(ctx context.Context, deadline time.Time, op func(cursorWait time.Duration) error) error {
 	wait := CursorWait
 	for attempt := 0; ; attempt++ {
-		err := op(store.WithCursorWait(ctx, wait))
+		err := op(wait)
 		if !errors.Is(err, sqlcall.ErrLocked) || !Pause(ctx, attempt, deadline) {
 			return err
 		}

@@ -71,9 +71,9 @@ func TestAnOpenApplicationAckDelaysNoOtherCall(t *testing.T) {
 			require.Equal(t, []int{1, 1}, []int{renewal.Renewed, renewal.Locked})
 			shared, err := b.store.AckWhole(ctx, []store.AckRow{
 				{PartitionID: b.busy, Group: group, Worker: "w-g", End: 1}, {PartitionID: b.free, Group: group, Worker: "w-g", End: 1},
-			}, false)
+			})
 			require.NoError(t, err)
-			require.Equal(t, []any{store.AckBusy, true}, []any{shared[0].Error, shared[1].OK})
+			require.Equal(t, []store.BatchOutcome{{}, {Committed: true}}, shared)
 
 			b.exec(`SELECT queen.log_retention_step_v1($1, now() + interval '1 hour', NULL, 100)`, b.busy)
 			b.exec(`SELECT queen.log_txns_purge_step_v1($1, now() + interval '1 hour', 100)`, b.busy)
@@ -123,19 +123,19 @@ func TestHotlistUnleasedSeesAnApplicationAckAtItsCommit(t *testing.T) {
 }
 
 // writers returns the calls that push to the partition free and then acknowledge busy.
-func (b *openAck) writers() map[string]func(context.Context) error {
+func (b *openAck) writers(wait time.Duration) map[string]func(context.Context) error {
 	var query uuid.UUID
 	b.one([]any{&query}, `INSERT INTO queen_streams.queries (name, source_queue, config_hash) VALUES ('s', 'q', 'h') RETURNING id`)
 	tenant := store.DefaultTenant()
 	return map[string]func(context.Context) error{
 		"transaction": func(ctx context.Context) error {
 			return failure(b.store.Transaction(ctx, store.Transaction{
-				Tenant: tenant, Pushes: []store.TxPush{txPush("q", b.freeName, 8)}, Acks: []store.TxAck{txAck(b.busy, group, "w-g", 0)},
+				CursorWait: wait, Tenant: tenant, Pushes: []store.TxPush{txPush("q", b.freeName, 8)}, Acks: []store.TxAck{txAck(b.busy, group, "w-g", 0)},
 			}))
 		},
 		"cycle": func(ctx context.Context) error {
 			return failure(b.store.StreamCycle(ctx, store.Cycle{
-				Tenant: tenant, QueryID: query, PartitionID: b.busy, Group: group, Worker: "w-g",
+				CursorWait: wait, Tenant: tenant, QueryID: query, PartitionID: b.busy, Group: group, Worker: "w-g",
 				Sinks: []store.TxPush{txPush("q", b.freeName, 9)}, Ack: &store.CycleAck{OK: true, Count: 1},
 			}))
 		},
@@ -145,12 +145,12 @@ func (b *openAck) writers() map[string]func(context.Context) error {
 func TestCallsForTheCursorOfAnOpenApplicationAckStopWaiting(t *testing.T) {
 	t.Parallel()
 	b := setupOpenAck(t, 1)
-	writers := b.writers()
-	ctx := store.WithCursorWait(t.Context(), 10*time.Millisecond)
-	row := store.AckRow{PartitionID: b.busy, Group: group, Worker: "w-g", End: 1}
-	require.ErrorIs(t, failure(b.store.AckWhole(ctx, []store.AckRow{row}, true)), sqlcall.ErrLocked)
-	require.ErrorIs(t, failure(b.ackByHash(ctx, b.busy, group, "w-g", hashes(0), nil)), sqlcall.ErrLocked)
-	require.ErrorIs(t, failure(b.ackByHash(ctx, b.busy, group, "w-g", hashes(0), statuses(failed))), sqlcall.ErrLocked)
+	const wait = 10 * time.Millisecond
+	ctx, writers := t.Context(), b.writers(wait)
+	for _, status := range statuses(ok, failed) {
+		items := store.AckItems{CursorKey: store.CursorKey{PartitionID: b.busy, Group: group}, Worker: "w-g", Hashes: hashes(0), Statuses: statuses(status)}
+		require.ErrorIs(t, failure(b.store.AckItems(ctx, items, wait)), sqlcall.ErrLocked)
+	}
 
 	release := b.hold(`SELECT FROM queen.log_partitions FOR NO KEY UPDATE`)
 	for name, write := range writers {

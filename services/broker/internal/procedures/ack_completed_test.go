@@ -2,7 +2,6 @@ package procedures_test
 
 import (
 	"context"
-	"encoding/json"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -16,22 +15,15 @@ import (
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
-// resultOf runs an ack procedure and returns its result without the empty lists.
-func (b *bench) resultOf(call string, args ...any) map[string]any {
+// resultOf runs a procedure and returns its JSON result.
+func (b *bench) resultOf(call string, args ...any) (result map[string]any) {
 	b.t.Helper()
-	var text []byte
-	b.one([]any{&text}, call, args...)
-	var resp map[string]any
-	require.NoError(b.t, json.Unmarshal(text, &resp))
-	for _, list := range []string{"noopHashes", "staleHashes", "unresolvedHashes"} {
-		if l, ok := resp[list].([]any); ok && len(l) == 0 {
-			delete(resp, list)
-		}
-	}
-	return resp
+	b.one([]any{&result}, call, args...)
+	return result
 }
 
-// sameAck checks that log_ack_by_hash_v1 and log_ack_completed_v2 have the same result and effect.
+// sameAck checks that an ack of completed messages, which may be committed as a whole batch, has the same
+// result and effect as when it is decided item by item.
 // ready prepares the cursor of a group.
 func (b *bench) sameAck(pid uuid.UUID, worker string, ids []uint64, ready func(group string)) (resp map[string]any) {
 	b.t.Helper()
@@ -39,12 +31,8 @@ func (b *bench) sameAck(pid uuid.UUID, worker string, ids []uint64, ready func(g
 	for _, g := range groups {
 		ready(g)
 	}
-	var split [][]byte
-	for _, id := range ids {
-		split = append(split, hash(id))
-	}
-	want := b.resultOf(`SELECT queen.log_ack_by_hash_v1($1, $2, $3, $4, NULL)`, pid, groups[0], worker, split)
-	got := b.resultOf(`SELECT queen.log_ack_completed_v2($1, $2, $3, $4, NULL, NULL, NULL)`, pid, groups[1], worker, slices.Concat(split...))
+	want := b.resultOf(`SELECT queen.log_ack_decide_v3($1, $2, $3, $4, NULL, NULL, NULL, NULL, NULL, NULL, NULL)`, pid, groups[0], worker, split(ids))
+	got := b.resultOf(`SELECT queen.log_ack_by_hash_v3($1, $2, $3, $4, NULL, NULL, NULL, NULL)`, pid, groups[1], worker, split(ids))
 	require.Equal(b.t, want, got, "%v", ids)
 	require.Equal(b.t, b.state(pid, groups[0]), b.state(pid, groups[1]), "%v", ids)
 	return got
@@ -90,7 +78,7 @@ func TestAckOfCompletedMessagesAgreesWithAckByHash(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if name == "no cursor" {
-				got := b.in(t).resultOf(`SELECT queen.log_ack_completed_v2($1, 'nobody', 'w', $2, NULL, NULL, NULL)`, pid, hash(1))
+				got := b.in(t).resultOf(`SELECT queen.log_ack_by_hash_v1($1, 'nobody', 'w', $2, NULL)`, pid, [][]byte{hash(1)})
 				require.Equal(t, map[string]any{"ok": false, "code": "consumer_not_found", "error": "consumer not found"}, got)
 				return
 			}
@@ -112,6 +100,27 @@ func TestAckOfTheRestOfABatchCompletesIt(t *testing.T) {
 		b.leased(pid, g, "w", 0, 4)
 		b.exec(`UPDATE queen.log_consumers SET committed = 2 WHERE consumer_group = $1`, g)
 	})
+}
+
+func TestTheOffsetsOfAWholeBatchAreChecked(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	pid := b.partition()
+	for name, c := range map[string]struct {
+		offsets []int64
+		want    store.AckEffects
+	}{
+		"right":        {[]int64{1, 2, 3}, nil},
+		"swapped":      {[]int64{2, 1, 3}, store.AckEffects{store.EffectMismatched, store.EffectMismatched, store.EffectApplied}},
+		"one too high": {[]int64{2, 3, 4}, store.AckEffects{store.EffectMismatched, store.EffectMismatched, store.EffectOutside}},
+	} {
+		b.leased(pid, name, "w", 0, 3)
+		got, err := b.store.AckItems(t.Context(), store.AckItems{
+			CursorKey: store.CursorKey{PartitionID: pid, Group: name}, Worker: "w", Hashes: hashes(1, 2, 3), Offsets: c.offsets,
+		}, 0)
+		require.NoError(t, err)
+		require.Equal(t, c.want, got.Effects, name)
+	}
 }
 
 func TestAWholeBatchMayRepeatAnID(t *testing.T) {
@@ -222,7 +231,7 @@ func TestAckOfCompletedMessagesReadsTheBatchAlone(t *testing.T) {
 		return func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, `UPDATE queen.log_consumers SET batch_end = $1`, upto)
 			if err == nil {
-				_, err = conn.Exec(ctx, `SELECT queen.log_ack_completed_v2($1, $2, '', $3, NULL, NULL, NULL)`, pid, group, slices.Concat(split(ids)...))
+				_, err = conn.Exec(ctx, `SELECT queen.log_ack_by_hash_v1($1, $2, '', $3, NULL)`, pid, group, split(ids))
 			}
 			return err
 		}

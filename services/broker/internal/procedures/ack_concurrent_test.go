@@ -59,7 +59,7 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 				id := uint64(1000 + w*rounds + r)
 				tx := bundle(id)
 				_, err := b.store.Transaction(t.Context(), tx)
-				var rejected *store.TxRefused
+				var rejected *store.TxRejectedError
 				if err != nil && (!errors.As(err, &rejected) || id%4 != 0) {
 					return err
 				}

@@ -32,18 +32,18 @@ func TestEveryFormOfAckCompletesAConflatedLease(t *testing.T) {
 		"with an offset and no lease id": func(pid uuid.UUID, end int64) (store.AckOutcome, error) {
 			out, err := b.store.AckItems(t.Context(), store.AckItems{
 				CursorKey: store.CursorKey{PartitionID: pid, Group: group}, Hashes: hashes(uint64(end)), Offsets: []int64{end},
-			})
+			}, 0)
 			return out.AckOutcome, err
 		},
 		"positional": func(pid uuid.UUID, end int64) (store.AckOutcome, error) {
 			return b.ackAt(t.Context(), pid, group, "w", end, true, 1)
 		},
-		"fused": func(pid uuid.UUID, end int64) (store.AckOutcome, error) {
+		"whole": func(pid uuid.UUID, end int64) (store.AckOutcome, error) {
 			out, err := b.store.AckWhole(t.Context(), []store.AckRow{
 				{PartitionID: uuid.New(), Group: group, Worker: "w"}, {PartitionID: pid, Group: group, Worker: "w", End: end, Count: 1},
-			}, false)
+			})
 			require.NoError(t, err)
-			return out[1], nil
+			return store.AckOutcome{Released: out[1].Committed, Conflated: out[1].Conflated, Skipped: out[1].Skipped}, nil
 		},
 		"transaction by hash": func(pid uuid.UUID, end int64) (store.AckOutcome, error) {
 			return inTransaction(store.TxAck{PartitionID: pid, Hashes: hashes(uint64(end))})
@@ -91,12 +91,12 @@ func TestConflatedLeaseNeedsOnlyOnePurgedID(t *testing.T) {
 	b.exec(`DELETE FROM queen.log_txns`)
 	b.exec(`UPDATE queen.log_partitions SET txns_start = 8`)
 	items := store.AckItems{CursorKey: store.CursorKey{PartitionID: pid, Group: group}, Worker: "w", Hashes: hashes(7), Old: &store.OldIDs{}}
-	out, err := b.store.AckItems(t.Context(), items)
+	out, err := b.store.AckItems(t.Context(), items, 0)
 	require.NoError(t, err)
 	require.Equal(t, store.OffsetRange{From: 7, To: 8}, out.Purged)
 
 	items.Old = &store.OldIDs{OffsetRange: out.Purged, Hashes: hash(7)}
-	out, err = b.store.AckItems(t.Context(), items)
+	out, err = b.store.AckItems(t.Context(), items, 0)
 	require.NoError(t, err)
 	require.EqualValues(t, 6, out.Skipped)
 	require.Equal(t, finished(7, 7), b.state(pid, group))

@@ -33,7 +33,7 @@ func (b *bench) ackID(pid uuid.UUID, worker string, id uint64, status store.AckS
 	b.t.Helper()
 	out, err := b.store.AckItems(b.t.Context(), store.AckItems{
 		CursorKey: store.CursorKey{PartitionID: pid, Group: group}, Worker: worker, Hashes: hashes(id), Statuses: statuses(status), Failures: failure,
-	})
+	}, 0)
 	require.NoError(b.t, err)
 	return out
 }
@@ -195,7 +195,6 @@ func TestNoAckPassesAHaltedOrGivenUpMessage(t *testing.T) {
 				require.Contains(t, b.ackID(pid, "", id, status).Error, why)
 			}
 			require.Contains(t, b.ackID(pid, "w", id, ok).Detail, why)
-			require.Contains(t, b.resultOf(`SELECT queen.log_ack_completed_v2($1, $2, '', $3, NULL, NULL, NULL)`, pid, group, hash(id))["error"], why)
 			require.Contains(t, b.resultOf(`SELECT queen.log_dlq_head_v1($1, $2, '', $3, NULL, 't', '1', 'e')`, pid, group, id)["error"], why)
 		}
 		for _, a := range []store.TxAck{{}, {Worker: "w"}, {Workers: []string{"w"}}} {

@@ -80,7 +80,7 @@ func TestTheLockOrderHoldsForAnyCallsAtOnce(t *testing.T) {
 // unexpected returns nil for an error that a lost race may cause, and otherwise err with the
 // server's details.
 func unexpected(err error) error {
-	var rejected *store.TxRefused
+	var rejected *store.TxRejectedError
 	var pg *pgconn.PgError
 	switch {
 	case sqltest.Aborted(err), errors.As(err, &rejected) && rejected.Reason == store.TxReasonAckRejected:
@@ -241,12 +241,12 @@ func (s *swarm) consume(ctx context.Context) error {
 	case 2:
 		return failure(s.ackMulti(ctx, rows))
 	default:
-		_, err = s.store.AckWhole(ctx, rows, oneOf(true, false))
+		_, err = s.store.AckWhole(ctx, rows)
 	}
 	if err != nil {
 		return err
 	}
-	return failure(s.store.AckWhole(ctx, rows, true))
+	return failure(s.ackMulti(ctx, rows))
 }
 
 func (s *swarm) timer() string {

@@ -133,7 +133,7 @@ func TestTransactionWithKeysAndTimersChangesNothingWhenRejected(t *testing.T) {
 				require.Equal(t, store.KVPreconditionError{Known: true, Index: 1, Reason: "exists", Version: taken.version(t), Value: json.RawMessage(`{"by": "x"}`)}, bare(lost))
 				return
 			}
-			var rejected *store.TxRefused
+			var rejected *store.TxRejectedError
 			require.ErrorAs(t, err, &rejected)
 			require.Equal(t, c.reason, rejected.Reason, rejected.Text)
 			if c.text != "" {

@@ -250,7 +250,7 @@ func TestTransactionRejectedChangesNothing(t *testing.T) {
 			c.bad(b, pid, &tx)
 			before := b.dump()
 			_, err := b.transact(tx)
-			var rejected *store.TxRefused
+			var rejected *store.TxRejectedError
 			require.ErrorAs(t, err, &rejected)
 			require.Equal(t, c.reason, rejected.Reason)
 			if c.text != "" {
@@ -299,7 +299,7 @@ func TestTransactionChecksOnlySuspectRowsBelowTheWatermark(t *testing.T) {
 	pid := b.commit(store.Transaction{Pushes: []store.TxPush{again}}).Pushes[0].PartitionID
 	again.Verified, again.PartitionID, again.Window, again.Suspects = 1, pid, 3600, []int64{0, 1}
 	_, err := b.transact(store.Transaction{Pushes: []store.TxPush{again}})
-	var rejected *store.TxRefused
+	var rejected *store.TxRejectedError
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, "duplicate", rejected.Reason)
 
@@ -333,7 +333,7 @@ func TestTransactionValidatesDedupWatermarks(t *testing.T) {
 		push := txPush("q", "p", 3)
 		push.Verified, push.PartitionID, push.Window = c.verified, c.pid, c.window
 		_, err := b.transact(store.Transaction{Pushes: []store.TxPush{push}, Acks: []store.TxAck{txAck(pid, "none", "", 1)}})
-		var rejected *store.TxRefused
+		var rejected *store.TxRejectedError
 		require.ErrorAs(t, err, &rejected, name)
 		want := "ack_rejected" // the pushes were accepted
 		if c.duplicate {

@@ -32,7 +32,7 @@ type AckState int
 // The values of AckState.
 const (
 	Committed AckState = iota // the cursor has moved and the lease has ended
-	Rejected                  // the database rejected the row, or its cursor stayed locked; nothing changed
+	Rejected                  // the batch is not leased as given, or its cursor is locked; nothing changed
 	Unknown                   // the database's response was lost
 	Failed                    // the call failed and changed nothing
 )
@@ -52,7 +52,7 @@ type ackRequest struct {
 	rows  []store.AckRow
 	span  trace.Span
 	done  chan struct{}
-	acked []bool
+	acked []store.BatchOutcome
 	err   error
 }
 
@@ -75,38 +75,36 @@ func (r *Runner) Ack(ctx context.Context, rows []store.AckRow) ([]AckResult, err
 	defer leave()
 	ctx, deadline := context.WithoutCancel(ctx), time.Now().Add(ackDeadline)
 
-	results := make([]AckResult, len(rows))
-	var a *ackRequest
 	if len(rows) <= maxAcks {
-		a = r.ackInRound(ctx, rows)
-	}
-	var left []int
-	for i := range rows {
-		switch {
-		case a == nil:
-			left = append(left, i)
-		case errors.Is(a.err, limits.ErrOverloaded):
-			results[i] = AckResult{State: Failed, Err: a.err}
-		case sqlcall.Ambiguous(a.err):
-			results[i] = AckResult{State: Unknown, Err: a.err}
-		case a.err != nil, !a.acked[i]:
-			left = append(left, i)
-		default:
-			results[i] = AckResult{State: Committed}
+		a := r.ackInRound(ctx, rows)
+		if a.err == nil || errors.Is(a.err, limits.ErrOverloaded) || sqlcall.Ambiguous(a.err) {
+			return resultsOf(len(rows), a.acked, a.err), nil
 		}
 	}
+	var results []AckResult
 	var calls dbcall.RetrySeries
-	for some := range slices.Chunk(left, maxAcks) {
-		r.ackAlone(ctx, &calls, deadline, rows, some, results)
+	for some := range slices.Chunk(rows, maxAcks) {
+		results = append(results, r.ackAlone(ctx, &calls, deadline, some)...)
 	}
 	return results, nil
 }
 
-func resultOf(out *store.AckOutcome) AckResult {
-	if !out.OK {
-		return AckResult{State: Rejected}
+// resultsOf converts the outcomes or the error of a transaction with n batches.
+func resultsOf(n int, outcomes []store.BatchOutcome, err error) []AckResult {
+	results := make([]AckResult, n)
+	for i := range results {
+		switch {
+		case err == nil && outcomes[i].Committed:
+			results[i] = AckResult{State: Committed, Conflated: outcomes[i].Conflated, Skipped: outcomes[i].Skipped}
+		case err == nil:
+			results[i] = AckResult{State: Rejected}
+		case sqlcall.Ambiguous(err) && !errors.Is(err, limits.ErrOverloaded):
+			results[i] = AckResult{State: Unknown, Err: err}
+		default:
+			results[i] = AckResult{State: Failed, Err: err}
+		}
 	}
-	return AckResult{State: Committed, Conflated: out.Conflated, Skipped: out.Skipped}
+	return results
 }
 
 // ackInRound waits until a round has dealt with the rows, or none has taken them in time.
@@ -178,7 +176,7 @@ func (r *Runner) takeAcks(otherWork bool) (taken []*ackRequest) {
 	return taken
 }
 
-func finishAcks(acks []*ackRequest, acked []bool, err error) {
+func finishAcks(acks []*ackRequest, acked []store.BatchOutcome, err error) {
 	for _, a := range acks {
 		if a.err = err; err == nil {
 			a.acked, acked = acked[:len(a.rows)], acked[len(a.rows):]
@@ -187,37 +185,25 @@ func finishAcks(acks []*ackRequest, acked []bool, err error) {
 	}
 }
 
-// ackAlone commits the rows at some positions in a transaction of their own, and sets their results. A single row waits
-// briefly for its cursor. Any other problem of one row rejects it, and the caller repeats it by hash.
-func (r *Runner) ackAlone(ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, all []store.AckRow, at []int, results []AckResult) {
-	rows := make([]store.AckRow, len(at))
-	for n, i := range at {
-		rows[n] = all[i]
-	}
-	var out []store.AckOutcome
+// ackAlone commits rows in a transaction of their own, because they are too many for a round or theirs has failed. An error
+// that one of several rows may have caused rejects them all, and the caller repeats them by hash.
+func (r *Runner) ackAlone(ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, rows []store.AckRow) []AckResult {
 	release, err := r.Admission.AcquireShared(ctx, limits.ClassAck)
-	if err == nil {
-		defer release()
-		err = calls.Do(store.WithCursorWait(ctx, dbcall.CursorWait), time.Now().Add(max(time.Until(deadline), minRetry)), func(ctx context.Context) (err error) {
-			began := time.Now()
-			out, err = r.Store.AckWhole(ctx, rows, len(rows) == 1)
-			r.Calls.Fired(ctx, dbcall.Ack, len(rows), time.Since(began))
-			return err
-		})
+	if err != nil {
+		return resultsOf(len(rows), nil, err)
 	}
+	defer release()
+	var outcomes []store.BatchOutcome
+	err = calls.Do(ctx, time.Now().Add(max(time.Until(deadline), minRetry)), func(ctx context.Context) (err error) {
+		began := time.Now()
+		outcomes, err = r.Store.AckWhole(ctx, rows)
+		r.Calls.Fired(ctx, dbcall.Ack, len(rows), time.Since(began))
+		return err
+	})
 	if err == nil {
 		r.Admission.Commit()
+	} else if len(rows) > 1 && dbcall.Rejected(err) {
+		return slices.Repeat([]AckResult{{State: Rejected}}, len(rows))
 	}
-	for n, i := range at {
-		switch {
-		case err == nil:
-			results[i] = resultOf(&out[n])
-		case errors.Is(err, sqlcall.ErrLocked), len(rows) > 1 && dbcall.Rejected(err) && !sqlcall.Suspended(err):
-			results[i] = AckResult{State: Rejected}
-		case sqlcall.Ambiguous(err) && !errors.Is(err, limits.ErrOverloaded):
-			results[i] = AckResult{State: Unknown, Err: err}
-		default:
-			results[i] = AckResult{State: Failed, Err: err}
-		}
-	}
+	return resultsOf(len(rows), outcomes, err)
 }

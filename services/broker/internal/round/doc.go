@@ -18,7 +18,7 @@
 // Whatever it has not settled is repeated in a transaction of its own, while the next round runs:
 //
 //	push   a locked or deleted partition, a suspended tenant, missing encryption, duplicates, a large bundle; see package produce
-//	ack    a locked cursor, a batch that is not leased as given, a request of more than maxAcks batches
+//	ack    a request of more than maxAcks batches; by hash in package settle, a locked cursor and a batch that is not leased as given
 //	claim  anything that is not ordinary, or large; see log_pop_round_v1
 //
 // A request that will be rejected thus gets its error outside the round. Any other error aborts the whole round. Each of

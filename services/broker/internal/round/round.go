@@ -50,7 +50,7 @@ type Work struct {
 	Segments []store.PushSegment // of distinct partitions
 	Verdicts []store.PushVerdict
 	Acks     []store.AckRow
-	Acked    []bool
+	Acked    []store.BatchOutcome
 	Claims   []*Claim
 }
 

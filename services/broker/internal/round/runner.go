@@ -26,7 +26,7 @@ const (
 // Store is the part of the database that a Runner needs. DB implements it.
 type Store interface {
 	Commit(ctx context.Context, w *Work) error
-	AckWhole(ctx context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error)
+	AckWhole(ctx context.Context, rows []store.AckRow) ([]store.BatchOutcome, error)
 }
 
 // Deps holds the dependencies of a Runner.

@@ -72,17 +72,19 @@ func (f *fake) write(c call, rows []store.AckRow) error {
 
 func (f *fake) Commit(_ context.Context, w *round.Work) error {
 	w.Verdicts = slices.Repeat([]store.PushVerdict{{Status: store.PushQueued}}, len(w.Segments))
-	for _, row := range w.Acks {
-		w.Acked = append(w.Acked, row.Group != "expired" && row.Group != "locked")
-	}
+	w.Acked = outcomes(w.Acks)
 	return f.write(call{pushes: len(w.Segments), acks: len(w.Acks)}, w.Acks)
 }
 
-func (f *fake) AckWhole(_ context.Context, rows []store.AckRow, _ bool) (out []store.AckOutcome, err error) {
+func (f *fake) AckWhole(_ context.Context, rows []store.AckRow) ([]store.BatchOutcome, error) {
+	return outcomes(rows), f.write(call{acks: len(rows), alone: true}, rows)
+}
+
+func outcomes(rows []store.AckRow) (out []store.BatchOutcome) {
 	for _, row := range rows {
-		out = append(out, store.AckOutcome{OK: row.Group != "expired"})
+		out = append(out, store.BatchOutcome{Committed: row.Group != "expired"})
 	}
-	return out, f.write(call{acks: len(rows), alone: true}, rows)
+	return out
 }
 
 // acked is the outcome of a request.
@@ -223,12 +225,12 @@ func TestAFullRoundDoesNotWaitForTheRunningOne(t *testing.T) {
 	}
 }
 
-func TestTheAcksThatARoundSkipsAreRepeatedAlone(t *testing.T) {
+func TestTheAcksThatARoundSkipsAreLeftToTheCaller(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		require.Equal(t, []round.AckState{round.Rejected, round.Committed, round.Committed}, (<-f.ack("expired", "g", "locked")).states)
-		require.Equal(t, []call{{acks: 3}, {acks: 2, alone: true}}, f.calls)
+		require.Equal(t, []round.AckState{round.Rejected, round.Committed}, (<-f.ack("expired", "g")).states)
+		require.Equal(t, []call{{acks: 2}}, f.calls)
 	})
 }
 

@@ -25,7 +25,6 @@ const (
 	pushStatement = `SELECT CASE WHEN queen.spool_check_fences_v1($1)
 		THEN queen.log_push_multi_v2($2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, -1) END
 		WHERE set_config('lock_timeout', '50ms', TRUE) IS NOT NULL`
-	ackStatement   = `SELECT queen.log_ack_round_v1($1, $2, $3, $4, $5, $6)`
 	claimStatement = `SELECT * FROM queen.log_pop_round_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)`
 
 	codeSerialization = "40001"
@@ -52,7 +51,7 @@ func (db DB) Commit(ctx context.Context, w *Work) error {
 			batch.Queue(pushStatement, pushArguments(w.Segments)...).QueryRow(w.readVerdicts)
 		}
 		if len(w.Acks) > 0 {
-			batch.Queue(ackStatement, ackArguments(w.Acks)...).QueryRow(w.readAcked)
+			w.Acked = store.QueueAckWhole(&batch, w.Acks)
 		}
 		if len(w.Claims) > 0 {
 			batch.Queue(claimStatement, claimArguments(w.Claims)...).Query(w.readClaims)
@@ -128,33 +127,6 @@ func (w *Work) readVerdicts(row pgx.Row) error {
 		}
 	}
 	return nil
-}
-
-func ackArguments(rows []store.AckRow) []any {
-	type row = store.AckRow
-	return []any{
-		column(rows, func(r *row) uuid.UUID { return r.PartitionID }),
-		column(rows, func(r *row) string { return r.Group }),
-		column(rows, func(r *row) int64 { return r.End }),
-		column(rows, func(r *row) string { return r.Worker }),
-		column(rows, func(r *row) int32 { return narrow(r.Count) }),
-		pgtype.FlatArray[[]byte](column(rows, func(r *row) (joined []byte) {
-			for i := range r.Hashes {
-				joined = append(joined, r.Hashes[i][:]...)
-			}
-			return joined
-		})),
-	}
-}
-
-func (w *Work) readAcked(row pgx.Row) error {
-	var positions []int32
-	err := row.Scan(&positions)
-	w.Acked = make([]bool, len(w.Acks))
-	for _, i := range positions {
-		w.Acked[i-1] = true
-	}
-	return err
 }
 
 func claimArguments(claims []*Claim) []any {

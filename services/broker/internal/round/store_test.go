@@ -194,7 +194,7 @@ func TestOneTransactionAcksABatchAndClaimsThePushAfterIt(t *testing.T) {
 		Acks:     []store.AckRow{{PartitionID: id, Group: "g", Worker: "stranger", End: 1, Count: 2}, {PartitionID: id, Group: "g", Worker: "w", End: 1, Count: 2}},
 		Claims:   []*round.Claim{claim("q", "g", "new")},
 	})
-	require.Equal(t, []bool{false, true}, w.Acked)
+	require.Equal(t, []store.BatchOutcome{{}, {Committed: true}}, w.Acked)
 	require.Len(t, w.Claims[0].Result.Claimed, 1)
 	require.EqualValues(t, 2, w.Claims[0].Result.Claimed[0].Segments[0].Base)
 }
@@ -235,7 +235,7 @@ func TestAPushThatWouldBeRejectedDoesNotAbortItsRound(t *testing.T) {
 			})
 			require.Equal(t, store.PushBusy, w.Verdicts[0].Status, queue)
 			require.Equal(t, store.PushQueued, w.Verdicts[1].Status, queue)
-			require.Equal(t, []bool{true}, w.Acked, queue)
+			require.Equal(t, []store.BatchOutcome{{Committed: true}}, w.Acked, queue)
 			require.Len(t, w.Claims[0].Result.Claimed, 1, queue)
 
 			_, err := d.PushBundle(t.Context(), []store.PushSegment{bad}, store.WaitForLocks)
@@ -273,7 +273,7 @@ func TestARoundSkipsWhatIsLockedSuspendedOrLarge(t *testing.T) {
 	d.commit(w)
 	require.Equal(t, store.PushBusy, w.Verdicts[0].Status)
 	require.Equal(t, store.PushQueued, w.Verdicts[1].Status)
-	require.Equal(t, []bool{false, false, true}, w.Acked)
+	require.Equal(t, []store.BatchOutcome{{}, {}, {Committed: true}}, w.Acked)
 	require.True(t, w.Claims[0].Result.States[0].Locked)
 	for i, want := range []round.Declined{0, round.ForGroup, round.ForCandidate, round.ForGroup} {
 		require.Equal(t, want, w.Claims[i].Declined, i)

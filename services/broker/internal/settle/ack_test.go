@@ -82,10 +82,10 @@ type fakeStore struct {
 	// Calls of AckWhole, and the errors that it returns before it starts to succeed.
 	full     [][]store.AckRow
 	fullErr  []error
-	rejected map[uuid.UUID]string
+	rejected uuid.UUID // the partition whose batches it does not commit
 }
 
-func (f *fakeStore) AckWhole(_ context.Context, rows []store.AckRow, _ bool) ([]store.AckOutcome, error) {
+func (f *fakeStore) AckWhole(_ context.Context, rows []store.AckRow) ([]store.BatchOutcome, error) {
 	f.full = append(f.full, rows)
 	if len(f.fullErr) > 0 {
 		err := f.fullErr[0]
@@ -94,12 +94,9 @@ func (f *fakeStore) AckWhole(_ context.Context, rows []store.AckRow, _ bool) ([]
 			return nil, err
 		}
 	}
-	out := make([]store.AckOutcome, len(rows))
+	out := make([]store.BatchOutcome, len(rows))
 	for i, r := range rows {
-		out[i] = store.AckOutcome{OK: true, Released: true}
-		if text := f.rejected[r.PartitionID]; text != "" {
-			out[i] = store.AckOutcome{Error: text}
-		}
+		out[i].Committed = r.PartitionID != f.rejected
 	}
 	return out, nil
 }
@@ -119,7 +116,7 @@ func (f *fakeStore) FindLeases(_ context.Context, workers []string) (map[string]
 	return f.leases, nil
 }
 
-func (f *fakeStore) AckItems(ctx context.Context, a store.AckItems) (store.AckReport, error) {
+func (f *fakeStore) AckItems(ctx context.Context, a store.AckItems, _ time.Duration) (store.AckReport, error) {
 	partition := a.PartitionID
 	f.calls = append(f.calls, call{partition, a.Group, a.Worker, a.Hashes, a.Statuses})
 	if f.onCall != nil {
@@ -234,7 +231,7 @@ func buildWith(t testing.TB, cfg settle.Config) *bundle {
 	b.registry = settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20})
 	logger := slog.New(slog.DiscardHandler)
 	b.svc = settle.New(cfg, settle.Deps{
-		Store: b.store, Batches: brokertest.Rounds(b.gate, brokertest.RoundStore{DeclinesAcks: true, Ack: b.store.AckWhole}), Registry: b.registry,
+		Store: b.store, Batches: brokertest.Rounds(b.gate, brokertest.RoundStore{AbortsAcks: true, Ack: b.store.AckWhole}), Registry: b.registry,
 		DeadLetters: settle.NewFiler(b.store, reader, logger), Admission: b.gate, Announcer: b,
 		Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: logger,
 	})

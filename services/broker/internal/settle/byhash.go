@@ -34,7 +34,7 @@ func (s *Service) runGroup(ctx context.Context, r *request, g *group) {
 	a := s.newAttempt(r, g)
 	err := r.calls.Do(ctx, r.deadline, func(ctx context.Context) (err error) {
 		a.done = func(result error) { err = result }
-		s.apply(ctx, r.deadline, []*attempt{a})
+		s.apply(ctx, r.deadline, r.cursorWait, []*attempt{a})
 		return err
 	})
 	if err == nil && !a.out.OK && g.unsure {
@@ -51,12 +51,12 @@ func (s *Service) runGroup(ctx context.Context, r *request, g *group) {
 
 // apply runs attempts on different cursors in one transaction, and then stores their dead letters
 // together. The caller holds an admission slot.
-func (s *Service) apply(ctx context.Context, deadline time.Time, batch []*attempt) {
-	reports, err := s.submit(ctx, batch)
+func (s *Service) apply(ctx context.Context, deadline time.Time, cursorWait time.Duration, batch []*attempt) {
+	reports, err := s.submit(ctx, cursorWait, batch)
 	switch {
 	case err == nil:
 		s.Admission.Commit()
-	case dbcall.Halved(batch, err, func(half []*attempt) { s.apply(ctx, deadline, half) }):
+	case dbcall.Halved(batch, err, func(half []*attempt) { s.apply(ctx, deadline, cursorWait, half) }):
 		return
 	default:
 		for _, a := range batch {
@@ -67,8 +67,8 @@ func (s *Service) apply(ctx context.Context, deadline time.Time, batch []*attemp
 	var dead, late []*attempt
 	for i, a := range batch {
 		switch a.out = reports[i]; {
-		case a.out.LeftOut() != nil:
-			a.done(a.out.LeftOut())
+		case a.out.LeftOut != nil:
+			a.done(a.out.LeftOut)
 		case !a.out.Purged.Empty():
 			late = append(late, a)
 		case !a.out.OK:
@@ -85,7 +85,7 @@ func (s *Service) apply(ctx context.Context, deadline time.Time, batch []*attemp
 	s.storeDeadLetters(ctx, deadline, dead)
 	// The database asks for old ids a second time only if a purge or a new lease intervenes.
 	if late = s.readOldIDs(ctx, deadline, late); len(late) > 0 {
-		s.apply(ctx, deadline, late)
+		s.apply(ctx, deadline, cursorWait, late)
 	}
 }
 
@@ -99,7 +99,7 @@ func MarkSecret(ctx context.Context, settings *queues.Settings, partitions *queu
 }
 
 // submit calls the database. A single group waits briefly for its cursor; several skip locked ones.
-func (s *Service) submit(ctx context.Context, batch []*attempt) ([]store.AckReport, error) {
+func (s *Service) submit(ctx context.Context, cursorWait time.Duration, batch []*attempt) ([]store.AckReport, error) {
 	acks := make([]store.AckItems, len(batch))
 	for i, a := range batch {
 		g := a.g
@@ -109,9 +109,9 @@ func (s *Service) submit(ctx context.Context, batch []*attempt) ([]store.AckRepo
 		}
 	}
 	if len(acks) > 1 {
-		return s.Store.AckShared(ctx, acks)
+		return s.Store.AckShared(ctx, acks, cursorWait)
 	}
-	out, err := s.Store.AckItems(ctx, acks[0])
+	out, err := s.Store.AckItems(ctx, acks[0], cursorWait)
 	return []store.AckReport{out}, err
 }
 

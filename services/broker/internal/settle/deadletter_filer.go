@@ -199,7 +199,7 @@ func (f *Filer) submit(ctx context.Context, batch []*pending) ([]store.DLQOutcom
 func settle(batch []*pending, outcomes []store.DLQOutcome, err error) (again []*pending) {
 	for i, p := range batch {
 		switch {
-		case dbcall.Definite(err), err == nil && outcomes[i].Error == store.AckBusy:
+		case dbcall.Definite(err), err == nil && outcomes[i].Locked:
 			again = append(again, p)
 		case sqlcall.Ambiguous(err) && (p.Worker != "" || p.Cause != ""):
 			p.lost, again = true, append(again, p)

@@ -8,7 +8,7 @@
 //	            The cursor moves to the end of the batch in a round (package round).
 //	foreign     Several messages are completed under a lease that this broker does not know.
 //	            They take the same path, and the database checks that they are the leased batch.
-//	by hash     All other groups, and those that the first two paths reject. The database
+//	by hash     All other groups, and those that a round has skipped. The database
 //	            resolves each message. Groups share transactions (shared.go), and so do their
 //	            dead letters. For messages older than the sidecar, a LateResolver supplies the ids.
 //

@@ -30,7 +30,7 @@ func (s *Service) Extend(ctx context.Context, tenant uuid.UUID, leaseID string, 
 		return res, err
 	}
 	began := time.Now()
-	err = dbcall.WhileLocked(ctx, deadline, func(ctx context.Context) error {
+	err = dbcall.WhileLocked(ctx, deadline, func(time.Duration) error {
 		r, err := s.renew(ctx, deadline, leaseID, seconds, at)
 		res.Renewed, res.ExpiresAt = r.Renewed, r.ExpiresAt
 		if r.Locked > 0 && (r.Renewed == 0 || time.Since(began) < partialRenewalAfter) {
@@ -139,7 +139,7 @@ func (s *Service) LeaseStates(ctx context.Context, tenant uuid.UUID, leases []st
 // Isolate makes an expiry of a held lease count against its message, and returns the state of the lease.
 func (s *Service) Isolate(ctx context.Context, tenant uuid.UUID, lease store.CursorLease) (state string, err error) {
 	deadline := time.Now().Add(s.deadline)
-	err = dbcall.WhileLocked(ctx, deadline, func(ctx context.Context) error {
+	err = dbcall.WhileLocked(ctx, deadline, func(time.Duration) error {
 		release, err := s.Admission.Acquire(ctx, limits.ClassAck)
 		if err != nil {
 			return err

@@ -7,7 +7,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/internal/sqlcall"
@@ -82,7 +81,7 @@ func (s *Service) ForPeer(ctx context.Context, call *peers.Ack) ([]peers.Acked, 
 	if len(rows) == 0 {
 		return acked, ""
 	}
-	outcomes, err := s.Batches.Ack(store.WithCursorWait(ctx, dbcall.CursorWait), rows)
+	outcomes, err := s.Batches.Ack(ctx, rows)
 	if err != nil {
 		return nil, peers.Overloaded
 	}

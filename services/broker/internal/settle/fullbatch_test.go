@@ -92,7 +92,7 @@ func TestAckWithAnotherLeaseKeepsTheRegistryEntry(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w", 7, "a", "b")
-	b.store.rejected = map[uuid.UUID]string{pid1: "invalid or expired lease"}
+	b.store.rejected = pid1
 	b.ack(t, item("a", pid1, wire.AckCompleted, "x"), item("b", pid1, wire.AckCompleted, "x"))
 	require.Len(t, b.store.calls, 1, "a rejected batch is retried by hash")
 	b.ack(t, item("c", pid1, wire.AckCompleted, "x"), item("d", pid1, wire.AckCompleted, "x"))
@@ -170,7 +170,7 @@ func TestRejectedBatchIsRetriedByHash(t *testing.T) {
 	b := setup(t)
 	b.delivered(pid1, "w", 7, "a")
 	b.delivered(pid2, "w", 7, "b")
-	b.store.rejected = map[uuid.UUID]string{pid1: "batch partly committed"}
+	b.store.rejected = pid1
 	b.store.effects = store.AckEffects{store.EffectNoop}
 	rs := b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("b", pid2, wire.AckCompleted, "w"))
 	require.Equal(t, wire.AckResult{Index: 0, TransactionID: "a", Success: true, Noop: true}, rs[0])
@@ -291,7 +291,7 @@ func TestOverloadAfterAPartialCommitFailsOnlyTheRest(t *testing.T) {
 	b = setup(t)
 	b.delivered(pid1, "w", 7, "a")
 	b.delivered(pid2, "w", 7, "b")
-	b.store.rejected = map[uuid.UUID]string{pid2: "invalid or expired lease"}
+	b.store.rejected = pid2
 	b.svc.Batches = thenFull{b.svc.Batches, func() { b.fill(t) }}
 	rs = b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("b", pid2, wire.AckCompleted, "w"))
 	require.True(t, done(rs[:1]))

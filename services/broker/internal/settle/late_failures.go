@@ -47,13 +47,13 @@ func (s *Service) keepFailed(ctx context.Context, tenant uuid.UUID, items []wire
 	if len(late) == 0 {
 		return nil
 	}
-	ctx = store.WithCursorWait(context.WithoutCancel(ctx), dbcall.CursorWait)
+	ctx = context.WithoutCancel(ctx)
 	deadline, unused := time.Now().Add(s.deadline), make([]wire.AckResult, len(late))
 	groups, err := s.ownGroups(ctx, tenant, unused, split(late, unused))
 	for _, g := range groups {
 		if err == nil {
-			err = dbcall.WhileLocked(ctx, deadline, func(ctx context.Context) error {
-				return s.keepGroup(ctx, deadline, g, late, func(i int) {
+			err = dbcall.WhileLocked(ctx, deadline, func(cursorWait time.Duration) error {
+				return s.keepGroup(ctx, deadline, cursorWait, g, late, func(i int) {
 					r := &results[positions[i]]
 					r.Success, r.DLQ, r.Unapplied, r.Code, r.Error, r.Detail = true, true, false, "", "", ""
 				})
@@ -69,7 +69,7 @@ func (s *Service) keepFailed(ctx context.Context, tenant uuid.UUID, items []wire
 }
 
 // keepGroup calls stored with the position of each item that it has made a dead letter.
-func (s *Service) keepGroup(ctx context.Context, deadline time.Time, g *group, items []wire.AckItem, stored func(i int)) error {
+func (s *Service) keepGroup(ctx context.Context, deadline time.Time, cursorWait time.Duration, g *group, items []wire.AckItem, stored func(i int)) error {
 	release, err := s.Admission.Acquire(ctx, limits.ClassAck)
 	if err != nil {
 		return err
@@ -79,11 +79,11 @@ func (s *Service) keepGroup(ctx context.Context, deadline time.Time, g *group, i
 	if offsets == nil {
 		offsets = slices.Repeat([]int64{store.NoOffset}, len(g.items))
 	}
-	found, err := s.Store.AckLate(ctx, g.cursor(), g.lease, g.hashes, offsets)
+	found, err := s.Store.AckLate(ctx, g.cursor(), g.lease, g.hashes, offsets, cursorWait)
 	if err == nil && !found.Purged.Empty() && s.Late != nil {
 		s.Late.Read(ctx, deadline, []PurgedIDs{{g.lateLease(), found.Purged}}, func(_ int, ids *store.OldIDs, failure error) {
 			if err = failure; err == nil {
-				found, err = s.Store.AckLate(ctx, g.cursor(), g.lease, g.hashes, offsetsIn(ids, g.hashes, offsets))
+				found, err = s.Store.AckLate(ctx, g.cursor(), g.lease, g.hashes, offsetsIn(ids, g.hashes, offsets), cursorWait)
 			}
 		})
 	}

@@ -41,9 +41,9 @@ const partialLeases = 1024
 
 // Store is the part of the store that a Service needs.
 type Store interface {
-	AckItems(ctx context.Context, a store.AckItems) (store.AckReport, error)
-	AckShared(ctx context.Context, acks []store.AckItems) ([]store.AckReport, error)
-	AckLate(ctx context.Context, at store.CursorKey, worker string, hashes [][16]byte, offsets []int64) (store.LateFailures, error)
+	AckItems(ctx context.Context, a store.AckItems, wait time.Duration) (store.AckReport, error)
+	AckShared(ctx context.Context, acks []store.AckItems, wait time.Duration) ([]store.AckReport, error)
+	AckLate(ctx context.Context, at store.CursorKey, worker string, hashes [][16]byte, offsets []int64, wait time.Duration) (store.LateFailures, error)
 	LeaseCompleted(ctx context.Context, at store.CursorKey, worker string, end *int64, hashes [][16]byte) (bool, error)
 	FindLeases(ctx context.Context, workers []string) (map[string][]store.CursorKey, error)
 	HasOtherTenants(ctx context.Context) (bool, error)
@@ -172,6 +172,8 @@ type request struct {
 	results  []wire.AckResult
 	deadline time.Time
 	calls    dbcall.RetrySeries
+	// cursorWait is how long a group in a transaction of its own waits for its cursor.
+	cursorWait time.Duration
 }
 
 // forwardOrRun acknowledges the groups that no other broker takes. An error means that nothing was changed.
@@ -199,8 +201,7 @@ func anyUnsure(groups []*group) bool {
 // locked are repeated last, so that they do not delay the others.
 func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group) error {
 	full, rest := s.classify(groups)
-	r := &request{tenant: tenant, items: items, results: results, deadline: time.Now().Add(s.deadline)}
-	ctx = store.WithCursorWait(ctx, dbcall.CursorWait)
+	r := &request{tenant: tenant, items: items, results: results, deadline: time.Now().Add(s.deadline), cursorWait: dbcall.CursorWait}
 	if err := s.byHash(ctx, r, rest); err != nil {
 		s.putBack(full...)
 		return err
@@ -278,7 +279,8 @@ func (s *Service) repeatLocked(ctx context.Context, r *request, groups []*group)
 	if !slices.ContainsFunc(groups, (*group).locked) {
 		return
 	}
-	_ = dbcall.WhileLocked(ctx, r.deadline, func(ctx context.Context) error { // the errors are in the groups
+	_ = dbcall.WhileLocked(ctx, r.deadline, func(cursorWait time.Duration) error { // the errors are in the groups
+		r.cursorWait = cursorWait
 		locked := slices.DeleteFunc(slices.Clone(groups), func(g *group) bool { return !g.locked() })
 		if err := s.byHash(ctx, r, locked); err != nil || !slices.ContainsFunc(locked, (*group).locked) {
 			return err

@@ -57,7 +57,7 @@ func (s *Service) flush(waiters []*waiter) {
 			deadline = w.In.deadline
 		}
 	}
-	s.apply(store.WithCursorWait(pgdb.Until(ctx, deadline), dbcall.CursorWait), deadline, batch)
+	s.apply(pgdb.Until(ctx, deadline), deadline, dbcall.CursorWait, batch)
 }
 
 // sharable separates the groups that can share transactions from those that go alone. Groups on the

@@ -16,16 +16,16 @@ import (
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
-func (f *fakeStore) AckShared(ctx context.Context, acks []store.AckItems) (out []store.AckReport, err error) {
+func (f *fakeStore) AckShared(ctx context.Context, acks []store.AckItems, wait time.Duration) (out []store.AckReport, err error) {
 	f.shared = append(f.shared, len(acks))
 	out = make([]store.AckReport, len(acks))
 	for i := 0; i < len(acks) && err == nil; i++ {
-		out[i], err = f.AckItems(ctx, acks[i])
+		out[i], err = f.AckItems(ctx, acks[i], wait)
 	}
 	return out, err
 }
 
-func (*fakeStore) AckLate(context.Context, store.CursorKey, string, [][16]byte, []int64) (store.LateFailures, error) {
+func (*fakeStore) AckLate(context.Context, store.CursorKey, string, [][16]byte, []int64, time.Duration) (store.LateFailures, error) {
 	return store.LateFailures{}, nil
 }
 

@@ -161,7 +161,7 @@ func (s *Service) rejection(reason, text string) (wire.TxResponse, error) {
 // lost builds the response for a transaction whose required write was not applied.
 func (t *request) lost(p *store.KVPreconditionError) wire.TxResponse {
 	ending, code := rolledBack, wire.AckCode("")
-	if repeat, ok := errors.AsType[*store.TxRefused](p); ok {
+	if repeat, ok := errors.AsType[*store.TxRejectedError](p); ok {
 		ending, code = "; "+repeat.Text, repeat.Code
 	}
 	resp := t.rejected(wire.ReasonKVPrecondition, "a required kv operation was not applied"+ending)

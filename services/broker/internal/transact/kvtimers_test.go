@@ -209,7 +209,7 @@ func TestRetryByHashIncludesKeysAndTimers(t *testing.T) {
 	r := setupLimited(t)
 	r.delivered(pid1, "w1", 7, "a")
 	r.store.kv, r.store.timers.Results = `[{}]`, json.RawMessage(`[{}]`)
-	r.store.errs = []error{&store.TxRefused{Reason: store.TxReasonAckRejected, Text: "QTXN ack failed: batch partly committed"}}
+	r.store.errs = []error{&store.TxRejectedError{Reason: store.TxReasonAckRejected, Text: "QTXN ack failed: batch partly committed"}}
 	req := kvTimers(putOp, scheduleOp(0))
 	req.Ops = []wire.TxOp{ackOp("a", pid1, wire.AckCompleted, "w1")}
 	resp, err := r.send(t, req)
@@ -237,7 +237,7 @@ func TestChargesFollowTheOutcome(t *testing.T) {
 		"committed":                 {nil, pushOp("q", "a", "x", "1"), true},
 		"a lost response":           {context.DeadlineExceeded, pushOp("q", "a", "x", "1"), true},
 		"a session that ended":      {&pgconn.PgError{Severity: "FATAL", Code: "57P01", Message: "terminating connection"}, pushOp("q", "a", "x", "1"), true},
-		"rejected":                  {&store.TxRefused{Reason: store.TxReasonDuplicate, Text: "QDUP"}, pushOp("q", "a", "x", "1"), false},
+		"rejected":                  {&store.TxRejectedError{Reason: store.TxReasonDuplicate, Text: "QDUP"}, pushOp("q", "a", "x", "1"), false},
 		"a failed precondition":     {&store.KVPreconditionError{}, pushOp("q", "a", "x", "1"), false},
 		"a data error":              {&pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "x"}, pushOp("q", "a", "x", "1"), false},
 		"not submitted":             {nil, wire.TxOp{Kind: wire.TxAck, Ack: wire.AckItem{PartitionID: "nope"}}, false},

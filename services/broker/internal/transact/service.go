@@ -193,12 +193,13 @@ func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub str
 		return wire.TxResponse{}, err
 	}
 	var resp wire.TxResponse
-	err = dbcall.WhileLocked(ctx, t.until, func(ctx context.Context) error {
+	err = dbcall.WhileLocked(ctx, t.until, func(cursorWait time.Duration) error {
 		release, err := s.Admission.Acquire(ctx, limits.ClassPush)
 		if err != nil {
 			return err
 		}
 		defer release()
+		t.tx.CursorWait = cursorWait
 		t.byHash() // an earlier attempt has put its batches back
 		t.takeFullBatches()
 		resp, err = t.commit(context.WithoutCancel(ctx))
@@ -254,13 +255,13 @@ func (t *request) readOldIDs(ctx context.Context, purged []store.OffsetRange) (e
 }
 
 func ackRejected(err error) bool {
-	var rejected *store.TxRefused
+	var rejected *store.TxRejectedError
 	return errors.As(err, &rejected) && rejected.Reason == store.TxReasonAckRejected
 }
 
 // failed builds the response for a transaction that did not commit or whose outcome is unknown.
 func (t *request) failed(ctx context.Context, err error) (wire.TxResponse, error) {
-	var rejected *store.TxRefused
+	var rejected *store.TxRejectedError
 	var lost *store.KVPreconditionError
 	text, fromServer := dbcall.ServerText(err)
 	var resp wire.TxResponse

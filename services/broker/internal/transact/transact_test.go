@@ -270,7 +270,7 @@ func TestRejectedTransactions(t *testing.T) {
 		t.Run(reason, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			b.store.errs = []error{fmt.Errorf("transaction: %w", &store.TxRefused{Reason: reason, Text: "why; transaction rolled back"})}
+			b.store.errs = []error{fmt.Errorf("transaction: %w", &store.TxRejectedError{Reason: reason, Text: "why; transaction rolled back"})}
 			resp := b.run(t, nil, pushOp("q", "a", "x", "1"))
 			require.Equal(t, wire.TxResponse{TransactionID: resp.TransactionID, Reason: reason, Error: "why; transaction rolled back"}, resp)
 			require.Empty(t, b.woken)
@@ -501,7 +501,7 @@ func TestRejectedFullBatchIsRetriedByHash(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w1", 7, "a")
-	b.store.errs = []error{&store.TxRefused{Reason: store.TxReasonAckRejected, Text: "QTXN ack failed: batch partly committed"}}
+	b.store.errs = []error{&store.TxRejectedError{Reason: store.TxReasonAckRejected, Text: "QTXN ack failed: batch partly committed"}}
 	resp, err := b.try(t, pushOp("q", "p", "", "1"), ackOp("a", pid1, wire.AckCompleted, "w1"))
 	require.NoError(t, err)
 	require.True(t, resp.Success)
@@ -511,7 +511,7 @@ func TestRejectedFullBatchIsRetriedByHash(t *testing.T) {
 	require.Equal(t, store.VerifiedNone, b.store.calls[1].Pushes[0].Verified, "a generated id skips deduplication only once")
 
 	b.delivered(pid1, "w1", 7, "a")
-	rejection := &store.TxRefused{Reason: store.TxReasonAckRejected, Text: "QTXN ack failed: invalid or expired lease"}
+	rejection := &store.TxRejectedError{Reason: store.TxReasonAckRejected, Text: "QTXN ack failed: invalid or expired lease"}
 	b.store.errs = []error{rejection, rejection}
 	resp, err = b.try(t, ackOp("a", pid1, wire.AckCompleted, "w1"))
 	require.NoError(t, err)
@@ -524,7 +524,7 @@ func TestRolledBackTransactionCanBeRetried(t *testing.T) {
 		err  error
 		kept bool
 	}{
-		"a duplicate":     {&store.TxRefused{Reason: store.TxReasonDuplicate, Text: "QDUP"}, true},
+		"a duplicate":     {&store.TxRejectedError{Reason: store.TxReasonDuplicate, Text: "QDUP"}, true},
 		"a data error":    {&pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "x"}, true},
 		"a lost response": {context.DeadlineExceeded, false},
 	} {

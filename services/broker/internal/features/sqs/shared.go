@@ -54,7 +54,7 @@ func (t *shared[In, Out]) do(ctx context.Context, in In) (out Out, err error) {
 	if !errors.Is(err, sqlcall.ErrLocked) {
 		return out, err
 	}
-	err = dbcall.WhileLocked(ctx, time.Now().Add(conflictTimeout), func(ctx context.Context) error {
+	err = dbcall.WhileLocked(ctx, time.Now().Add(conflictTimeout), func(time.Duration) error {
 		return t.service.inSlot(ctx, t.class, t.verb, func(ctx context.Context) error {
 			results, err := t.run(ctx, []In{in})
 			if err == nil {

@@ -136,12 +136,13 @@ func (c *cycle) commit(ctx context.Context) (out store.CycleResult, err error) {
 		out, last = c.Store.StreamCycle(batch.Context(ctx), c.request)
 		return last
 	}
-	err = dbcall.WhileLocked(ctx, c.until, func(ctx context.Context) error {
+	err = dbcall.WhileLocked(ctx, c.until, func(cursorWait time.Duration) error {
 		var release func()
 		if release, notAdmitted = c.Admission.Acquire(ctx, limits.ClassPush); notAdmitted != nil {
 			return notAdmitted
 		}
 		defer release()
+		c.request.CursorWait = cursorWait
 		if c.request.Worker != "" {
 			c.Registry.Forget(c.request.PartitionID, c.request.Group, c.request.Worker)
 		}

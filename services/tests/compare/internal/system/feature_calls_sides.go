@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -18,7 +17,6 @@ func (s *session) procedures() *side {
 	const (
 		defaultWindow = 3600
 		maxBytes      = 16 << 20
-		cursorWait    = 100 * time.Millisecond
 	)
 	db, tenant := store.New(s.pool), store.DefaultTenant()
 	push := func(ctx context.Context, b batch) error {
@@ -49,12 +47,8 @@ func (s *session) procedures() *side {
 		for _, p := range b.partitions {
 			rows = append(rows, store.AckRow{PartitionID: p.ID, Group: groupName, Worker: b.worker, End: p.Offset, Count: 1})
 		}
-		wait := len(rows) == 1
-		if wait {
-			ctx = store.WithCursorWait(ctx, cursorWait)
-		}
-		outcomes, err := db.AckWhole(ctx, rows, wait)
-		return expectEach(b, outcomes, err, func(o store.AckOutcome) bool { return o.OK })
+		outcomes, err := db.AckWhole(ctx, rows)
+		return expectEach(b, outcomes, err, func(o store.BatchOutcome) bool { return o.Committed })
 	}
 	return &side{settings: "RESET plan_cache_mode; RESET enable_seqscan", calls: [...]func(context.Context, batch) error{push, claim, ack}}
 }
