@@ -7,7 +7,7 @@
 --   3. The query's row FOR KEY SHARE, then state rows.
 --   4. The locks of log_push_multi_v1: queues, then the sink partitions by ascending id.
 --   5. The source cursor FOR UPDATE or, without an ack, the source partition FOR KEY SHARE.
--- The order applies within one element. The broker sends one element per call.
+-- The order applies within one cycle. The broker sends one per transaction.
 
 -- The most state that one cycle may write or one read may return, in bytes.
 CREATE OR REPLACE FUNCTION queen.streams_max_bytes_v1()
@@ -47,7 +47,7 @@ RETURNS BIGINT
 LANGUAGE sql STABLE
 AS $$ SELECT hashtextextended(p_query::TEXT, 7) $$;
 
--- Rolls back the current element. log_streams_cycle_v1 reports the codes and the text. p_ack_code is as for log_ack_rejection_v1.
+-- Rolls back the current cycle. log_streams_cycle_v2 reports the codes and the text. p_ack_code is as for log_ack_rejection_v1.
 CREATE OR REPLACE FUNCTION queen.streams_reject_v1(p_code TEXT, p_text TEXT, p_ack_code TEXT DEFAULT '')
 RETURNS VOID
 LANGUAGE plpgsql
@@ -118,43 +118,10 @@ BEGIN
 END
 $$;
 
--- Stores the sink segments of a cycle and returns the allocator's results, each with its queue and
--- partition. "verified", "partitionId", "window" and "suspects" are as in log_transaction_wire_v1.
-CREATE OR REPLACE FUNCTION queen.streams_push_sinks_v1(p_tenant UUID, p_segments JSONB)
-RETURNS JSONB
-LANGUAGE plpgsql
-SET plan_cache_mode = force_generic_plan
-SET jit = off
-AS $$
-DECLARE
-    v_ords    INT[];
-    v_bases   BIGINT[];
-    v_results JSONB;
-BEGIN
-    IF p_segments @? '$[*].suspects' THEN
-        SELECT array_agg(u.ord), array_agg(x.base::BIGINT) INTO v_ords, v_bases
-        FROM jsonb_array_elements(p_segments) WITH ORDINALITY AS u (segment, ord)
-        CROSS JOIN LATERAL jsonb_array_elements_text(u.segment -> 'suspects') AS x (base);
-    END IF;
-    -- The query does not sort, so the arrays keep the order of the segments.
-    SELECT queen.log_push_multi_v1(
-        array_agg(u.queue), array_agg(COALESCE(u.partition, 'Default')), array_agg(u.count), array_agg(decode(u."hashesB64", 'base64')),
-        array_agg(COALESCE(u.verified, -1)), array_agg(decode(u."blobB64", 'base64')), array_agg(p_tenant),
-        array_agg(u."partitionId"), array_agg(u."window"), v_ords, v_bases)
-    INTO v_results
-    FROM jsonb_to_recordset(p_segments)
-        AS u (queue TEXT, partition TEXT, count INT, "hashesB64" TEXT, "blobB64" TEXT, verified BIGINT, "partitionId" UUID, "window" INT);
-    RETURN (
-        SELECT jsonb_agg(v_results -> i || jsonb_build_object(
-                   'queue', p_segments -> i -> 'queue', 'partition', COALESCE(p_segments -> i ->> 'partition', 'Default')) ORDER BY i)
-        FROM generate_series(0, jsonb_array_length(v_results) - 1) AS i);
-END
-$$;
-
 -- Returns the ascending offsets from p_first to p_last whose transaction id has the hash p_hash.
 --
 -- Ids below txns_start are only in the segments, which SQL cannot decode. p_old supplies them as
--- {from, to, hashesB64}, where the hashes end before "to". If it does not cover them, the element is
+-- {from, to, hashesB64}, where the hashes end before "to". If it does not cover them, the cycle is
 -- rejected with the code "purged" and the missing range as its text. Without p_old they are not found.
 CREATE OR REPLACE FUNCTION queen.streams_find_v1(p_pid UUID, p_first BIGINT, p_last BIGINT, p_hash BYTEA, p_old JSONB)
 RETURNS BIGINT[]
@@ -189,8 +156,8 @@ $$;
 -- Applies the ack of a cycle, which always needs a live lease. The cursor stays locked until the
 -- commit, so no pop can take the batch over, and read the state, while the cycle is in progress.
 --
--- "hashB64" has the hash of a transaction id in 16 bytes. An offset in 8 bytes may follow, and then the digests of
--- log_digest_seen_v1. A hash or an offset whose bits are all set is absent.
+-- p_ack may name a message, by the hash of its transaction id in "hashB64", by its "offset", or by both. "digestsB64" has
+-- the digests of log_digest_seen_v1. With p_may_repeat, the cycle has nothing to commit twice.
 --
 -- With p_release, the cursor moves to the last message that the ack names, or else to the end of the batch. An id that
 -- the batch does not have is rejected, unless "count" covers the batch or retention may have deleted the message.
@@ -203,7 +170,8 @@ $$;
 -- Such an ack keeps its lease, so a client that repeats the request would apply the cycle twice. An
 -- ack is therefore rejected if it names an acknowledged message of the batch, with or without p_release,
 -- or if it counts messages and none is left. If it does not name exactly one message, only its digest shows a repeat.
-CREATE OR REPLACE FUNCTION queen.streams_ack_v1(p_pid UUID, p_group TEXT, p_worker TEXT, p_ack JSONB, p_release BOOLEAN)
+CREATE OR REPLACE FUNCTION queen.streams_ack_v2(
+    p_pid UUID, p_group TEXT, p_worker TEXT, p_ack JSONB, p_release BOOLEAN, p_may_repeat BOOLEAN, p_wait_ms INT)
 RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
@@ -212,11 +180,9 @@ DECLARE
     v_ok       BOOLEAN := COALESCE((p_ack ->> 'ok')::BOOLEAN, TRUE);
     v_keep     BOOLEAN := v_ok AND NOT p_release;
     v_count    INT := greatest((p_ack ->> 'count')::INT, 0);
-    v_absent   CONSTANT BYTEA := '\xffffffffffffffff';
-    v_parts    BYTEA := COALESCE(decode(p_ack ->> 'hashB64', 'base64'), v_absent || v_absent) || v_absent;
-    v_hash     BYTEA := NULLIF(substring(v_parts FOR 16), v_absent || v_absent);
-    v_offset   BIGINT := ('x' || encode(NULLIF(substring(v_parts FROM 17 FOR 8), v_absent), 'hex'))::BIT(64)::BIGINT;
-    v_digest   BYTEA := NULLIF(substring(decode(p_ack ->> 'hashB64', 'base64') FROM 25), '');
+    v_hash     BYTEA := decode(p_ack ->> 'hashB64', 'base64');
+    v_offset   BIGINT := p_ack ->> 'offset';
+    v_digest   BYTEA := decode(p_ack ->> 'digestsB64', 'base64');
     v_upto     BIGINT := 9223372036854775807; -- log_ack_at_v1 lowers it to the end of the batch
     v_from     BIGINT;
     v_first    BIGINT;
@@ -228,6 +194,9 @@ DECLARE
 BEGIN
     IF COALESCE(p_worker, '') = '' THEN
         PERFORM queen.streams_reject_v1('ack_rejected', 'invalid or expired lease', 'lease_lost');
+    END IF;
+    IF p_wait_ms > 0 THEN
+        PERFORM set_config('lock_timeout', p_wait_ms::TEXT, TRUE);
     END IF;
     IF v_ok THEN
         -- An ack that ends the lease usually is for its whole batch, and then needs no search.
@@ -254,7 +223,7 @@ BEGIN
            AND v_first >= (SELECT p.log_start FROM queen.log_partitions AS p WHERE p.id = p_pid) THEN
             PERFORM queen.streams_reject_v1('ack_rejected', 'unknown message: the leased batch has none with this transactionId', 'unknown_message');
         END IF;
-        v_repeated := v_named <> '{}' AND v_from >= ALL (v_named) AND NOT p_ack ? 'mayRepeat';
+        v_repeated := v_named <> '{}' AND v_from >= ALL (v_named) AND NOT p_may_repeat;
         IF p_release AND v_named <> '{}' AND v_last > ALL (v_named) THEN
             SELECT max(n), max(n) - v_from INTO v_upto, v_count FROM unnest(v_named) AS n;
         END IF;
@@ -296,40 +265,29 @@ BEGIN
 END
 $$;
 
--- Applies the ack of an element of log_streams_cycle_v1. Returns NULL if it has none.
-CREATE OR REPLACE FUNCTION queen.streams_ack_element_v1(p_pid UUID, p_element JSONB)
-RETURNS JSONB
-LANGUAGE plpgsql
-AS $$
-DECLARE
-    v_ack     JSONB := p_element -> 'ack';
-    v_release BOOLEAN := COALESCE((p_element ->> 'release_lease')::BOOLEAN, TRUE);
-BEGIN
-    IF jsonb_typeof(v_ack) IS DISTINCT FROM 'object' THEN
-        RETURN NULL;
-    END IF;
-    -- A cycle that only ends its lease has nothing to commit twice, so it may name an acknowledged message.
-    IF v_release AND p_element #> '{state_ops,0}' IS NULL AND p_element #> '{sink_segments,0}' IS NULL THEN
-        v_ack := v_ack || '{"mayRepeat": true}';
-    END IF;
-    PERFORM queen.log_limit_cursor_wait_v1();
-    RETURN queen.streams_ack_v1(p_pid, COALESCE(NULLIF(p_element ->> 'consumer_group', ''), '__QUEUE_MODE__'), p_element ->> 'worker',
-        v_ack, v_release);
-END
-$$;
-
--- Commits one cycle for each element of p_requests, and returns an array of {idx, result}. An element
--- has query_id, partition_id, consumer_group, state_ops, sink_segments, worker, ack and release_lease.
--- Without an ack it is an idle flush, which needs no lease.
+-- Commits one cycle. p_cycle has query_id, partition_id, consumer_group, state_ops, worker, ack and release_lease. Without
+-- an ack it is an idle flush, which needs no lease. The arrays are the sink segments, as for log_push_multi_v2. p_wait_ms
+-- limits the wait for the cursor, unless it is 0 or NULL.
 --
--- A rejected element is rolled back alone, and its result has "error" and "code". Any other error
--- aborts the call, so that the caller can retry it by its SQLSTATE.
+-- A rejected cycle is rolled back, and its result has "error" and "code", and for that code the range "purged" (see
+-- streams_find_v1). Any other error aborts the call, so that the caller can retry it by its SQLSTATE.
 --
 -- The allocator stores nothing of a segment that has a duplicate. If the segment also has new
--- messages, the element is rejected with the code "duplicate", and the caller sends those again.
-CREATE OR REPLACE FUNCTION queen.log_streams_cycle_v1(
-    p_requests JSONB,
-    p_tenant   UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+-- messages, the cycle is rejected with the code "duplicate", and the caller sends those again.
+CREATE OR REPLACE FUNCTION queen.log_streams_cycle_v2(
+    p_tenant        UUID,
+    p_cycle         JSONB,
+    p_wait_ms       INT,
+    p_queues        TEXT[],
+    p_partitions    TEXT[],
+    p_msg_counts    INT[],
+    p_hashes        BYTEA[],
+    p_verified      BIGINT[],
+    p_blobs         BYTEA[],
+    p_pids          UUID[],
+    p_windows       INT[],
+    p_suspect_ords  INT[],
+    p_suspect_bases BIGINT[]
 )
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -338,100 +296,139 @@ SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
-    e           JSONB;
-    v_out       JSONB := '[]';
-    v_query     UUID;
-    v_pid       UUID;
-    v_queue     TEXT;
-    v_partition TEXT;
-    v_clearing  BOOLEAN;
-    v_ops       JSONB;
-    v_sinks     JSONB;
-    v_unknown   RECORD;
-    v_applied   INT;
-    v_pushed    JSONB;
-    v_acked     JSONB;
-    v_ack_code  TEXT;
-    v_error     TEXT;
-    v_code      TEXT;
+    v_query      UUID := NULLIF(p_cycle ->> 'query_id', '');
+    v_pid        UUID := NULLIF(p_cycle ->> 'partition_id', '');
+    v_group      TEXT := COALESCE(NULLIF(p_cycle ->> 'consumer_group', ''), '__QUEUE_MODE__');
+    v_ops        JSONB := COALESCE(NULLIF(p_cycle -> 'state_ops', 'null'), '[]');
+    v_sinks      INT := COALESCE(cardinality(p_queues), 0);
+    v_ack        JSONB := CASE WHEN jsonb_typeof(p_cycle -> 'ack') = 'object' THEN p_cycle -> 'ack' END;
+    v_release    BOOLEAN := COALESCE((p_cycle ->> 'release_lease')::BOOLEAN, TRUE);
+    -- A cycle that only ends its lease has nothing to commit twice, so it may name an acknowledged message.
+    v_may_repeat BOOLEAN := v_release AND v_ops = '[]' AND v_sinks = 0;
+    v_queue      TEXT;
+    v_partition  TEXT;
+    v_clearing   BOOLEAN;
+    v_unknown    RECORD;
+    v_applied    INT := 0;
+    v_pushed     JSONB := '[]';
+    v_acked      JSONB;
+    v_ack_code   TEXT;
+    v_error      TEXT;
+    v_code       TEXT;
 BEGIN
+    IF p_wait_ms > 0 AND v_ack IS NOT NULL THEN
+        PERFORM queen.log_await_cursors_v2(p_tenant, ARRAY[v_pid], ARRAY[v_group], p_wait_ms);
+    END IF;
     PERFORM queen.require_active_tenant_v1(p_tenant);
-    FOR i IN 0 .. COALESCE(jsonb_array_length(NULLIF(p_requests, 'null')), 0) - 1 LOOP
-        e := p_requests -> i;
-        v_query := NULLIF(e ->> 'query_id', '');
-        v_pid := NULLIF(e ->> 'partition_id', '');
-        v_ops := COALESCE(NULLIF(e -> 'state_ops', 'null'), '[]');
-        v_sinks := COALESCE(NULLIF(e -> 'sink_segments', 'null'), '[]');
-        v_queue := NULL; v_partition := NULL; v_applied := 0; v_pushed := '[]'; v_acked := NULL; v_error := NULL; v_code := NULL;
-        BEGIN
-            IF v_query IS NULL OR v_pid IS NULL THEN
-                PERFORM queen.streams_reject_v1('bad_request', CASE WHEN v_query IS NULL THEN 'query_id' ELSE 'partition_id' END || ' is required');
+    BEGIN
+        IF v_query IS NULL OR v_pid IS NULL THEN
+            PERFORM queen.streams_reject_v1('bad_request', CASE WHEN v_query IS NULL THEN 'query_id' ELSE 'partition_id' END || ' is required');
+        END IF;
+        SELECT (SELECT q.name FROM queen.queues AS q WHERE q.id = p.queue_id AND q.tenant_id = p_tenant), p.name
+        INTO v_queue, v_partition
+        FROM queen.log_partitions AS p WHERE p.id = v_pid;
+        IF v_queue IS NULL THEN
+            v_partition := NULL;
+            PERFORM queen.streams_reject_v1('partition_not_found', 'partition not found');
+        END IF;
+
+        PERFORM pg_advisory_xact_lock_shared(queen.streams_query_key_v1(v_query));
+        SELECT q.clearing INTO v_clearing FROM queen_streams.queries AS q WHERE q.id = v_query AND q.tenant_id = p_tenant;
+        IF v_clearing IS NOT FALSE THEN
+            PERFORM queen.streams_reject_v1('query_not_found',
+                CASE WHEN v_clearing THEN 'query is being reset or deleted' ELSE 'query not found' END);
+        END IF;
+        PERFORM pg_advisory_xact_lock(hashtextextended(v_query::TEXT || ':' || v_pid::TEXT, 0));
+
+        IF v_ops <> '[]' THEN
+            SELECT o.ord, o.op ->> 'type' AS type INTO v_unknown
+            FROM jsonb_array_elements(v_ops) WITH ORDINALITY AS o (op, ord)
+            WHERE (o.op ->> 'type' IN ('upsert', 'delete')) IS NOT TRUE
+            LIMIT 1;
+            IF FOUND THEN
+                v_applied := v_unknown.ord - 1;
+                PERFORM queen.streams_reject_v1('bad_request',
+                    format('Unknown state_op type "%s": upsert and delete are allowed', v_unknown.type));
             END IF;
-            SELECT (SELECT q.name FROM queen.queues AS q WHERE q.id = p.queue_id AND q.tenant_id = p_tenant), p.name
-            INTO v_queue, v_partition
-            FROM queen.log_partitions AS p WHERE p.id = v_pid;
-            IF v_queue IS NULL THEN
-                v_partition := NULL;
+            PERFORM queen.streams_apply_state_v1(v_query, v_pid, v_ops);
+            v_applied := jsonb_array_length(v_ops);
+        END IF;
+
+        IF v_sinks > 0 THEN
+            v_pushed := queen.log_push_multi_v1(p_queues, p_partitions, p_msg_counts, p_hashes, p_verified, p_blobs,
+                array_fill(p_tenant, ARRAY[cardinality(p_queues)]), p_pids, p_windows, p_suspect_ords, p_suspect_bases);
+        END IF;
+        FOR i IN 1..v_sinks LOOP
+            IF jsonb_array_length(v_pushed -> (i - 1) -> 'dups') < p_msg_counts[i] THEN
+                PERFORM queen.streams_reject_v1('duplicate', 'a sink segment has both duplicates and new messages');
+            END IF;
+        END LOOP;
+
+        IF v_ack IS NOT NULL THEN
+            v_acked := queen.streams_ack_v2(v_pid, v_group, p_cycle ->> 'worker', v_ack, v_release, v_may_repeat, p_wait_ms);
+        ELSIF v_applied > 0 THEN
+            -- Cleanup cannot see the new state yet. With an ack, the locked cursor keeps the partition.
+            PERFORM FROM queen.log_partitions AS p WHERE p.id = v_pid FOR KEY SHARE;
+            IF NOT FOUND THEN
                 PERFORM queen.streams_reject_v1('partition_not_found', 'partition not found');
             END IF;
-
-            PERFORM pg_advisory_xact_lock_shared(queen.streams_query_key_v1(v_query));
-            SELECT q.clearing INTO v_clearing FROM queen_streams.queries AS q WHERE q.id = v_query AND q.tenant_id = p_tenant;
-            IF v_clearing IS NOT FALSE THEN
-                PERFORM queen.streams_reject_v1('query_not_found',
-                    CASE WHEN v_clearing THEN 'query is being reset or deleted' ELSE 'query not found' END);
-            END IF;
-            PERFORM pg_advisory_xact_lock(hashtextextended(v_query::TEXT || ':' || v_pid::TEXT, 0));
-
-            IF v_ops <> '[]' THEN
-                SELECT o.ord, o.op ->> 'type' AS type INTO v_unknown
-                FROM jsonb_array_elements(v_ops) WITH ORDINALITY AS o (op, ord)
-                WHERE (o.op ->> 'type' IN ('upsert', 'delete')) IS NOT TRUE
-                LIMIT 1;
-                IF FOUND THEN
-                    v_applied := v_unknown.ord - 1;
-                    PERFORM queen.streams_reject_v1('bad_request',
-                        format('Unknown state_op type "%s": upsert and delete are allowed', v_unknown.type));
-                END IF;
-                PERFORM queen.streams_apply_state_v1(v_query, v_pid, v_ops);
-                v_applied := jsonb_array_length(v_ops);
-            END IF;
-
-            IF v_sinks <> '[]' THEN
-                v_pushed := queen.streams_push_sinks_v1(p_tenant, v_sinks);
-                FOR s IN 0 .. jsonb_array_length(v_pushed) - 1 LOOP
-                    IF jsonb_array_length(v_pushed -> s -> 'dups') < (v_sinks -> s ->> 'count')::INT THEN
-                        PERFORM queen.streams_reject_v1('duplicate', 'a sink segment has both duplicates and new messages');
-                    END IF;
-                END LOOP;
-            END IF;
-
-            v_acked := queen.streams_ack_element_v1(v_pid, e);
-            IF v_acked IS NULL AND v_applied > 0 THEN
-                -- Cleanup cannot see the new state yet. With an ack, the locked cursor keeps the partition.
-                PERFORM FROM queen.log_partitions AS p WHERE p.id = v_pid FOR KEY SHARE;
-                IF NOT FOUND THEN
-                    PERFORM queen.streams_reject_v1('partition_not_found', 'partition not found');
-                END IF;
-            END IF;
+        END IF;
+    EXCEPTION WHEN SQLSTATE 'QS001' THEN
+        GET STACKED DIAGNOSTICS v_error = MESSAGE_TEXT, v_code = PG_EXCEPTION_DETAIL, v_ack_code = CONSTRAINT_NAME;
+    END;
+    -- A repeated cycle conflicts with its own first attempt. Its ack shows that, and is then rolled back.
+    IF v_code = 'state_conflict' AND v_ack IS NOT NULL THEN
+        BEGIN
+            PERFORM queen.streams_ack_v2(v_pid, v_group, p_cycle ->> 'worker', v_ack, v_release, v_may_repeat, p_wait_ms);
+            PERFORM queen.streams_reject_v1(v_code, v_error);
         EXCEPTION WHEN SQLSTATE 'QS001' THEN
             GET STACKED DIAGNOSTICS v_error = MESSAGE_TEXT, v_code = PG_EXCEPTION_DETAIL, v_ack_code = CONSTRAINT_NAME;
         END;
-        -- A repeated cycle conflicts with its own first attempt. Its ack shows that, and is then rolled back.
-        IF v_code = 'state_conflict' THEN
-            BEGIN
-                PERFORM queen.streams_ack_element_v1(v_pid, e);
-                PERFORM queen.streams_reject_v1(v_code, v_error);
-            EXCEPTION WHEN SQLSTATE 'QS001' THEN
-                GET STACKED DIAGNOSTICS v_error = MESSAGE_TEXT, v_code = PG_EXCEPTION_DETAIL, v_ack_code = CONSTRAINT_NAME;
-            END;
+    END IF;
+    RETURN jsonb_build_object(
+            'success', v_error IS NULL, 'query_id', COALESCE(v_query::TEXT, ''), 'partition_id', COALESCE(v_pid::TEXT, ''),
+            'queueName', v_queue, 'partitionName', v_partition, 'state_ops_applied', v_applied, 'push_results', v_pushed, 'ack_result', v_acked)
+        || jsonb_strip_nulls(jsonb_build_object(
+            'error', v_error, 'code', v_code, 'ack_code', NULLIF(v_ack_code, ''), 'purged', CASE WHEN v_code = 'purged' THEN v_error::JSONB END));
+END
+$$;
+
+-- The form that Queen keeps from the original Queen. It commits one cycle for each element of p_requests, which has its
+-- segments in "sink_segments", and returns an array of {idx, result}. A rejected element is rolled back alone.
+--
+-- Brokers of generation 8 set queen.cursor_wait_ms before they call it. Their "hashB64" has the hash in 16 bytes, the
+-- offset in 8, and then the digests. A hash or an offset whose bits are all set is absent.
+CREATE OR REPLACE FUNCTION queen.log_streams_cycle_v1(
+    p_requests JSONB,
+    p_tenant   UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    c_absent CONSTANT BYTEA := '\xffffffffffffffff';
+    e        JSONB;
+    s        RECORD;
+    v_packed BYTEA;
+    v_result JSONB;
+    v_out    JSONB := '[]';
+BEGIN
+    FOR e IN SELECT jsonb_array_elements(NULLIF(p_requests, 'null')) LOOP
+        v_packed := decode(e #>> '{ack,hashB64}', 'base64');
+        IF length(v_packed) > 16 THEN
+            e := jsonb_set(e, '{ack}', e -> 'ack' || jsonb_build_object(
+                'hashB64', encode(NULLIF(substring(v_packed FOR 16), c_absent || c_absent), 'base64'),
+                'offset', ('x' || encode(NULLIF(substring(v_packed FROM 17 FOR 8), c_absent), 'hex'))::BIT(64)::BIGINT,
+                'digestsB64', encode(NULLIF(substring(v_packed FROM 25), ''), 'base64')));
         END IF;
-        v_out := v_out || jsonb_build_object('idx', COALESCE(e -> 'idx', e -> 'index', '0'), 'result', jsonb_build_object(
-                'success', v_error IS NULL, 'query_id', COALESCE(v_query::TEXT, ''), 'partition_id', COALESCE(v_pid::TEXT, ''),
-                'queueName', v_queue, 'partitionName', v_partition,
-                'state_ops_applied', v_applied, 'push_results', v_pushed, 'ack_result', v_acked)
-            || CASE WHEN v_error IS NULL THEN '{}' ELSE jsonb_strip_nulls(
-                jsonb_build_object('error', v_error, 'code', v_code, 'ack_code', NULLIF(v_ack_code, ''))) END);
+        SELECT * INTO s FROM queen.log_segment_columns_v1(p_tenant, to_jsonb(ARRAY(
+            SELECT '{"partition": "Default"}' || jsonb_strip_nulls(jsonb_array_elements(NULLIF(e -> 'sink_segments', 'null'))))));
+        v_result := queen.log_streams_cycle_v2(p_tenant, e - 'sink_segments', NULLIF(current_setting('queen.cursor_wait_ms', TRUE), '')::INT,
+            s.queues, s.partitions, s.counts, s.hashes, s.verified, s.blobs, s.pids, s.windows, s.suspect_ords, s.suspect_bases);
+        v_result := v_result || jsonb_build_object('push_results', ARRAY(
+            SELECT r.result || jsonb_build_object('queue', s.queues[r.ord], 'partition', s.partitions[r.ord])
+            FROM jsonb_array_elements(v_result -> 'push_results') WITH ORDINALITY AS r (result, ord) ORDER BY r.ord));
+        v_out := v_out || jsonb_build_object('idx', COALESCE(e -> 'idx', e -> 'index', '0'), 'result', v_result);
     END LOOP;
     RETURN v_out;
 END

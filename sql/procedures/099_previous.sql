@@ -42,6 +42,17 @@ AS $$
     FROM queen.log_unnest_hashes(p_hashes) AS x
 $$;
 
+-- Precedes log_transaction_wire_v1 and log_streams_cycle_v1, which read the limit from the setting.
+CREATE OR REPLACE FUNCTION queen.log_await_cursors_v1(p_tenant UUID, p_pids UUID[], p_groups TEXT[], p_wait_ms INTEGER)
+RETURNS VOID
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    PERFORM queen.log_await_cursors_v2(p_tenant, p_pids, p_groups, p_wait_ms);
+    PERFORM set_config('queen.cursor_wait_ms', p_wait_ms::TEXT, TRUE);
+END
+$$;
+
 -- The forms without encrypted errors.
 CREATE OR REPLACE FUNCTION queen.log_ack_by_hash_v2(
     p_partition_id UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA[], p_statuses TEXT[], p_offsets BIGINT[], p_old INT8RANGE, p_old_ids BYTEA,

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -29,17 +30,19 @@ func (s *Store) lockingCursors(ctx context.Context, name string, wait time.Durat
 	return nil
 }
 
-// cursorsLastJSON is c.JSON for a call that locks the given cursors after other rows
-// (log_await_cursors_v1).
-func cursorsLastJSON(ctx context.Context, c sqlcall.Caller, name string, tenant uuid.UUID, cursors []CursorKey, wait time.Duration, call string, args ...any) ([]byte, error) {
-	if wait == 0 || len(cursors) == 0 {
-		return c.JSON(ctx, name, call, args...)
+// pushAndAck calls a function that stores segments and then locks cursors. Its arguments are args, the limit on the wait for a
+// cursor, and the columns of the segments. The call is repeated without partition ids if one of them is stale.
+func pushAndAck(ctx context.Context, caller sqlcall.Caller, name, call string, segs []PushSegment, wait time.Duration, args ...any) ([]byte, error) {
+	try := func(known bool) ([]byte, error) {
+		c := newPushColumns(segs, known)
+		columns := []any{c.queues, c.partitions, c.counts, c.hashes, c.verified, c.blobs, c.pids, c.windows, c.suspectSegs, c.suspectBases}
+		return caller.JSON(ctx, name, call, slices.Concat(args, []any{wait.Milliseconds()}, columns)...)
 	}
-	pids, groups := cursorColumns(cursors)
-	limit := sqlcall.LockLimit{Query: `SELECT queen.log_await_cursors_v1($1, $2, $3, $4)`, Args: []any{tenant, pids, groups, wait.Milliseconds()}}
-	var out []byte
-	err := c.RowAfter(ctx, limit, name, call, args, &out)
-	return out, err
+	text, err := try(true)
+	if vanished(err) && anyKnown(segs) {
+		text, err = try(false)
+	}
+	return text, sqlcall.MarkLocked(err)
 }
 
 func cursorColumns(at []CursorKey) (pids []uuid.UUID, groups []string) {

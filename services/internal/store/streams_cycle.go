@@ -14,14 +14,14 @@ import (
 
 // Cycle is one atomic step of a stream query on one source partition.
 type Cycle struct {
-	Tenant      uuid.UUID `json:"-"`
-	QueryID     uuid.UUID `json:"query_id"`
-	PartitionID uuid.UUID `json:"partition_id"`
-	Group       string    `json:"consumer_group"`
-	StateOps    []StateOp `json:"state_ops"`
-	Sinks       []TxPush  `json:"-"`
-	Worker      string    `json:"worker"` // the lease that Ack requires
-	Ack         *CycleAck `json:"ack"`    // nil for an idle flush
+	Tenant      uuid.UUID     `json:"-"`
+	QueryID     uuid.UUID     `json:"query_id"`
+	PartitionID uuid.UUID     `json:"partition_id"`
+	Group       string        `json:"consumer_group"`
+	StateOps    []StateOp     `json:"state_ops"`
+	Sinks       []PushSegment `json:"-"`      // their Tenant and Fences are ignored
+	Worker      string        `json:"worker"` // the lease that Ack requires
+	Ack         *CycleAck     `json:"ack"`    // nil for an idle flush
 	// ReleaseLease ends the lease. Ack then commits the whole batch, unless it names an earlier message.
 	ReleaseLease bool `json:"release_lease"`
 	// CursorWait is as in Transaction.
@@ -43,9 +43,12 @@ type CycleAck struct {
 	Count int  `json:"count"`
 	// Hash is the hash of the last acknowledged transaction id, or nil. In a cycle that keeps its lease,
 	// it takes precedence over Count if a message of the batch has it. A cycle is rejected if that
-	// message is already acknowledged, unless it only ends the lease. An offset and digests may follow
-	// the hash: see streams_ack_v1.
+	// message is already acknowledged, unless it only ends the lease.
 	Hash []byte `json:"hashB64,omitempty"`
+	// Offset is the offset of that message, or nil.
+	Offset *int64 `json:"offset,omitempty"`
+	// Digests are as in Transaction.
+	Digests []byte `json:"digestsB64,omitempty"`
 	// Old holds the ids of the batch that the sidecar no longer has. If it is nil, they are never requested.
 	Old *OldIDs `json:"old,omitempty"`
 }
@@ -66,46 +69,19 @@ type CycleResult struct {
 		Partial  bool `json:"partial"` // the lease has ended before the end of its batch
 	} `json:"ack_result"`
 	// Purged, unless it is empty, asks for the cycle again with the ids of these offsets in Ack.Old.
-	Purged OffsetRange `json:"-"`
-}
-
-// streamPurged is the code of a result whose error text is the range for CycleResult.Purged.
-const streamPurged = "purged"
-
-type sinkJSON struct {
-	Queue       string    `json:"queue"`
-	Partition   string    `json:"partition"`
-	Count       int       `json:"count"`
-	Hashes      []byte    `json:"hashesB64"`
-	Blob        []byte    `json:"blobB64"`
-	Verified    int64     `json:"verified"`
-	Suspects    []int64   `json:"suspects,omitempty"`
-	PartitionID uuid.UUID `json:"partitionId,omitzero"`
-	Window      int       `json:"window"`
+	Purged OffsetRange `json:"purged"`
 }
 
 // StreamCycle commits state changes, sink messages and the source ack together
-// (log_streams_cycle_v1). A rejection is reported in the result, not as an error.
+// (log_streams_cycle_v2). A rejection is reported in the result, not as an error.
 func (s *Store) StreamCycle(ctx context.Context, c Cycle) (CycleResult, error) {
-	var request [1]struct {
-		Cycle
-		Segments []sinkJSON `json:"sink_segments"`
-	}
-	request[0].Cycle = c
-	for i := range c.Sinks {
-		request[0].Segments = append(request[0].Segments, sinkJSON(c.Sinks[i]))
-	}
-	body, err := json.Marshal(request)
+	body, err := json.Marshal(c)
 	if err != nil {
 		return CycleResult{}, fmt.Errorf("stream cycle: write the request: %w", err)
 	}
-	var cursors []CursorKey
-	if c.Ack != nil {
-		cursors = []CursorKey{{c.PartitionID, c.Group}}
-	}
 	caller := sqlcall.For(s.db, c.Tenant).ConfirmedIf(func() bool { return c.Ack == nil })
-	text, err := cursorsLastJSON(ctx, caller, "stream cycle", c.Tenant, cursors, c.CursorWait,
-		`SELECT queen.log_streams_cycle_v1($1, $2) -> 0 -> 'result'`, body, c.Tenant)
+	const call = `SELECT queen.log_streams_cycle_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`
+	text, err := pushAndAck(ctx, caller, "stream cycle", call, c.Sinks, c.CursorWait, c.Tenant, body)
 	if err != nil {
 		return CycleResult{}, err
 	}
@@ -114,9 +90,6 @@ func (s *Store) StreamCycle(ctx context.Context, c Cycle) (CycleResult, error) {
 		Results json.RawMessage `json:"push_results"`
 	}
 	err = json.Unmarshal(text, &out)
-	if err == nil && out.Code == streamPurged {
-		err = json.Unmarshal([]byte(out.Error), &out.Purged)
-	}
 	if err == nil && (out.Code == "" || string(out.Results) != "[]") {
 		out.Pushes, err = parseResults(out.Results, len(c.Sinks))
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -99,18 +98,6 @@ func (t *Transaction) kvOrTimerRejection(pg *pgconn.PgError) *TxRejectedError {
 	return nil
 }
 
-type txPushJSON struct {
-	Queue       string     `json:"queue"`
-	Partition   string     `json:"partition"`
-	Count       int        `json:"count"`
-	HashesHex   string     `json:"hashesHex"`
-	Blob        []byte     `json:"blobB64"` // encoding/json writes bytes as base64
-	Verified    int64      `json:"verified"`
-	Suspects    []int64    `json:"suspects,omitempty"`
-	PartitionID *uuid.UUID `json:"partitionId,omitempty"`
-	Window      int        `json:"window,omitempty"`
-}
-
 type txAckJSON struct {
 	PartitionID uuid.UUID    `json:"partitionId"`
 	Group       string       `json:"group"`
@@ -132,17 +119,6 @@ type txHashJSON struct {
 }
 
 func (t Transaction) encode(key *envelope.Key) ([]byte, error) {
-	pushes := make([]txPushJSON, len(t.Pushes))
-	for i := range t.Pushes {
-		p := &t.Pushes[i]
-		pushes[i] = txPushJSON{
-			Queue: p.Queue, Partition: p.Partition, Count: p.Count, HashesHex: hex.EncodeToString(p.Hashes), Blob: p.Blob,
-			Verified: p.Verified, Suspects: p.Suspects, Window: p.Window,
-		}
-		if p.PartitionID != uuid.Nil {
-			pushes[i].PartitionID = &p.PartitionID
-		}
-	}
 	acks := make([]txAckJSON, len(t.Acks))
 	for i := range t.Acks {
 		a := &t.Acks[i]
@@ -159,7 +135,7 @@ func (t Transaction) encode(key *envelope.Key) ([]byte, error) {
 			acks[i].Digest = hex.EncodeToString(t.Digests)
 		}
 	}
-	request := map[string]any{"pushes": pushes, "acks": acks, "_tenant": t.Tenant, "requireConditions": true}
+	request := map[string]any{"acks": acks, "_tenant": t.Tenant, "requireConditions": true}
 	for name, ops := range map[string]json.RawMessage{"kv": t.KV, "timers": t.Timers} {
 		if len(ops) == 0 {
 			continue
@@ -193,7 +169,7 @@ func (a *TxAck) encode(key *envelope.Key) txAckJSON {
 }
 
 // Transaction applies pushes, acks, key operations and timer operations atomically
-// (log_transaction_wire_v1). It returns *TxRejectedError if the request is rejected, and *KVPreconditionError
+// (log_transaction_v1). It returns *TxRejectedError if the request is rejected, and *KVPreconditionError
 // if a required key write fails its condition. In both cases nothing is written. A *KVPreconditionError
 // wraps a *TxRejectedError if an ack had also been applied before.
 func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResult, error) {
@@ -201,12 +177,9 @@ func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResu
 	if err != nil {
 		return TransactionResult{}, fmt.Errorf("transaction: write the request: %w", err)
 	}
-	cursors := make([]CursorKey, len(t.Acks))
-	for i := range t.Acks {
-		cursors[i] = CursorKey{t.Acks[i].PartitionID, t.Acks[i].Group}
-	}
 	caller := sqlcall.For(s.db, t.Tenant).ConfirmedIf(func() bool { return len(t.Pushes)+len(t.Acks) == 0 })
-	text, err := cursorsLastJSON(ctx, caller, "transaction", t.Tenant, cursors, t.CursorWait, `SELECT queen.log_transaction_wire_v1($1)`, body)
+	const call = `SELECT queen.log_transaction_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
+	text, err := pushAndAck(ctx, caller, "transaction", call, t.Pushes, t.CursorWait, body)
 	if err != nil {
 		var lost *KVPreconditionError
 		if errors.As(KVError(err), &lost) {
@@ -222,12 +195,8 @@ func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResu
 
 func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
 	var resp struct {
-		Pushes []struct {
-			BaseOffset  int64     `json:"baseOffset"`
-			CreatedAt   time.Time `json:"createdAt"`
-			PartitionID uuid.UUID `json:"partitionId"`
-		} `json:"pushes"`
-		Acks []struct {
+		Pushes []pushResult `json:"pushes"`
+		Acks   []struct {
 			ackResult
 			Index int `json:"index"`
 		} `json:"acks"`
@@ -253,9 +222,7 @@ func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
 		}
 	}
 	for _, p := range resp.Pushes {
-		result.Pushes = append(result.Pushes, PushVerdict{
-			Status: PushQueued, PartitionID: p.PartitionID, BaseOffset: p.BaseOffset, CreatedAt: p.CreatedAt,
-		})
+		result.Pushes = append(result.Pushes, PushVerdict(p))
 	}
 	for _, a := range resp.Acks {
 		if a.Index < 0 || a.Index >= len(t.Acks) {

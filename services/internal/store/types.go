@@ -318,21 +318,6 @@ const (
 	CauseLate    DLQCause = "late"     // its failure arrived after the ack of a later message
 )
 
-// TxPush is one packed segment inside a transaction.
-type TxPush struct {
-	Queue     string
-	Partition string
-	Count     int
-	Hashes    []byte
-	Blob      []byte
-	// Verified, Suspects, PartitionID and Window are as in PushSegment. Without a partition id,
-	// only VerifiedMinted has an effect.
-	Verified    int64
-	Suspects    []int64
-	PartitionID uuid.UUID
-	Window      int
-}
-
 // TxAck is one group of acknowledgements inside a transaction.
 type TxAck struct {
 	PartitionID uuid.UUID
@@ -358,7 +343,7 @@ type TxAck struct {
 // with lower key limits and without getPrefix.
 type Transaction struct {
 	Tenant      uuid.UUID
-	Pushes      []TxPush
+	Pushes      []PushSegment // their Tenant and Fences are ignored
 	Acks        []TxAck
 	KV          json.RawMessage // an array, or empty
 	Timers      json.RawMessage // an array, or empty

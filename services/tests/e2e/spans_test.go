@@ -146,7 +146,7 @@ func TestTraces(t *testing.T) {
 		}{
 			{http.MethodPost, kvPath, object{"operations": []object{{"op": "put", "ns": "traces", "key": "k", "value": 1, "forever": true}}}, "kv_apply_v1"},
 			{http.MethodPost, timersPath, object{"operations": []object{schedule(q, "k", later, 1)}}, "log_timers_apply_v1"},
-			{http.MethodPost, "/api/v1/transaction", object{"operations": []object{{"type": "push", "items": []object{{"queue": q, "payload": 1}}}}}, "log_transaction_wire_v1"},
+			{http.MethodPost, "/api/v1/transaction", object{"operations": []object{{"type": "push", "items": []object{{"queue": q, "payload": 1}}}}}, "log_transaction_v1"},
 		} {
 			trace, a := call(t, 10+n, r.method, r.path, r.body)
 			require.Equal(t, http.StatusOK, a.Status, a)

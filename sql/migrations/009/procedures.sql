@@ -37,6 +37,7 @@ DROP FUNCTION IF EXISTS queen.log_lane_figures_v1(BIGINT, BIGINT, BIGINT);
 DROP FUNCTION IF EXISTS queen.log_lane_progress_v1(UUID);
 DROP FUNCTION IF EXISTS queen.log_lane_v1(UUID, TEXT, TEXT, INTEGER, UUID, INTEGER);
 DROP FUNCTION IF EXISTS queen.log_lanes_pending_v1(UUID[], TEXT[], TEXT[], TEXT[]);
+DROP FUNCTION IF EXISTS queen.log_limit_cursor_wait_v1();
 DROP FUNCTION IF EXISTS queen.log_next_written_v1(UUID, BIGINT);
 DROP FUNCTION IF EXISTS queen.log_partition_conflates_v1(UUID, TEXT);
 DROP FUNCTION IF EXISTS queen.log_pop_known_v1(UUID, TIMESTAMPTZ, UUID[], TIMESTAMPTZ[]);
@@ -70,6 +71,9 @@ DROP FUNCTION IF EXISTS queen.spool_recent_start_v1(UUID, TEXT, TEXT, DOUBLE PRE
 DROP FUNCTION IF EXISTS queen.sqs_options_v1(queen.queues);
 DROP FUNCTION IF EXISTS queen.sqs_partition_backlog_v1(UUID, BIGINT, BIGINT, BIGINT, TEXT[], TIMESTAMPTZ[]);
 DROP FUNCTION IF EXISTS queen.sqs_status_ranges_v1(UUID, BIGINT, BIGINT, TEXT, BIGINT);
+DROP FUNCTION IF EXISTS queen.streams_ack_element_v1(UUID, JSONB);
+DROP FUNCTION IF EXISTS queen.streams_ack_v1(UUID, TEXT, TEXT, JSONB, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.streams_push_sinks_v1(UUID, JSONB);
 DROP FUNCTION IF EXISTS queen.streams_reject_v1(TEXT, TEXT);
 
 SELECT queen.grant_added_table_v1(t.r_table::regclass, t.r_changes) FROM queen.runtime_tables_v1() AS t

@@ -3,12 +3,12 @@
 --
 -- Locks: log_consumers rows FOR SHARE, one at a time, each released at once.
 
--- Precedes a call that will lock these cursors after other rows. It waits until each has been free, so
--- that the wait holds nothing that others need, and raises 55P03 after p_wait_ms. It also passes that
--- limit to log_limit_cursor_wait_v1.
+-- Begins a call that will lock these cursors after other rows. It waits until each has been free, so that the wait holds
+-- nothing that others need, and raises 55P03 after p_wait_ms. An application may lock a cursor afterwards, so the caller
+-- also sets lock_timeout to p_wait_ms, after its last lock that is not a cursor's.
 --
 -- A claim leaves its own transaction id in xmax, so only other values can mean that the row is locked.
-CREATE OR REPLACE FUNCTION queen.log_await_cursors_v1(p_tenant UUID, p_pids UUID[], p_groups TEXT[], p_wait_ms INTEGER)
+CREATE OR REPLACE FUNCTION queen.log_await_cursors_v2(p_tenant UUID, p_pids UUID[], p_groups TEXT[], p_wait_ms INTEGER)
 RETURNS VOID
 LANGUAGE plpgsql VOLATILE
 SET plan_cache_mode = force_generic_plan
@@ -32,16 +32,5 @@ BEGIN
             NULL; -- the rollback releases the lock and restores lock_timeout
         END;
     END LOOP;
-    PERFORM set_config('queen.cursor_wait_ms', p_wait_ms::TEXT, TRUE);
 END
-$$;
-
--- Limits the remaining lock waits of a transaction that began with log_await_cursors_v1, because an
--- application may have locked a cursor since. Call it after the last lock that is not a cursor's.
-CREATE OR REPLACE FUNCTION queen.log_limit_cursor_wait_v1()
-RETURNS TEXT
-LANGUAGE sql VOLATILE
-AS $$
-    SELECT CASE WHEN current_setting('queen.cursor_wait_ms', TRUE) <> ''
-                THEN set_config('lock_timeout', current_setting('queen.cursor_wait_ms', TRUE), TRUE) END
 $$;

@@ -1,4 +1,4 @@
--- The acks and the lease renewal that Queen keeps from the original Queen, as wrappers. No service calls them.
+-- The acks, the lease renewal and the transaction that Queen keeps from the original Queen, as wrappers. No service calls them.
 --
 -- Locks: those of the functions that they call.
 
@@ -114,4 +114,49 @@ LANGUAGE sql VOLATILE
 AS $$
     SELECT queen.log_renew_lanes_v1(p_worker, p_seconds, array_agg(f.partition_id), array_agg(f.consumer_group))
     FROM queen.log_find_leases_v1(ARRAY[p_worker]) AS f
+$$;
+
+-- Converts segments from JSON to the arrays of log_push_multi_v2. A segment has "queue", "partition", "count", "blobB64", and
+-- "hashesHex" or "hashesB64". It may carry a dedup watermark in "verified", "partitionId", "window" and "suspects". A stale
+-- partition id is left out, because these callers do not repeat a call without it.
+CREATE OR REPLACE FUNCTION queen.log_segment_columns_v1(p_tenant UUID, p_segments JSONB)
+RETURNS TABLE (
+    queues TEXT[], partitions TEXT[], counts INT[], hashes BYTEA[], verified BIGINT[], blobs BYTEA[], pids UUID[], windows INT[],
+    suspect_ords INT[], suspect_bases BIGINT[])
+LANGUAGE sql STABLE
+AS $$
+    -- Neither query sorts, so the arrays keep the order of the segments.
+    SELECT * FROM (
+        SELECT array_agg(u.queue), array_agg(u.partition), array_agg(u.count),
+               array_agg(COALESCE(decode(u."hashesHex", 'hex'), decode(u."hashesB64", 'base64'))), array_agg(COALESCE(u.verified, -1)),
+               array_agg(decode(u."blobB64", 'base64')),
+               array_agg(CASE WHEN u."partitionId" = queen.log_partition_id_v1(p_tenant, u.queue, u.partition) THEN u."partitionId" END),
+               array_agg(u."window")
+        FROM jsonb_to_recordset(p_segments) AS u (
+            queue TEXT, partition TEXT, count INT, "hashesHex" TEXT, "hashesB64" TEXT, "blobB64" TEXT, verified BIGINT, "partitionId" UUID, "window" INT)
+    ) AS segments, (
+        SELECT array_agg(u.ord::INT), array_agg(x.base::BIGINT)
+        FROM jsonb_array_elements(p_segments) WITH ORDINALITY AS u (segment, ord)
+        CROSS JOIN LATERAL jsonb_array_elements_text(u.segment -> 'suspects') AS x (base)
+    ) AS suspects
+$$;
+
+-- log_transaction_v1 with the segments in "pushes". Brokers of generation 8 set queen.cursor_wait_ms before they call it.
+CREATE OR REPLACE FUNCTION queen.log_transaction_wire_v1(p JSONB)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    s       RECORD;
+    v_named INT;
+BEGIN
+    SELECT * INTO s
+    FROM queen.log_segment_columns_v1(COALESCE((p ->> '_tenant')::UUID, '00000000-0000-0000-0000-000000000001'), NULLIF(p -> 'pushes', 'null'));
+    SELECT count(*) INTO v_named FROM unnest(s.queues, s.partitions) AS u (queue, name) WHERE u.queue <> '' AND u.name IS NOT NULL;
+    IF v_named < cardinality(s.queues) THEN
+        RAISE EXCEPTION 'QTXN resolved % of % pushes; transaction rolled back', v_named, cardinality(s.queues) USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    RETURN queen.log_transaction_v1(p - 'pushes', NULLIF(current_setting('queen.cursor_wait_ms', TRUE), '')::INT,
+        s.queues, s.partitions, s.counts, s.hashes, s.verified, s.blobs, s.pids, s.windows, s.suspect_ords, s.suspect_bases);
+END
 $$;

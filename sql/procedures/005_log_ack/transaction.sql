@@ -239,29 +239,39 @@ $$;
 --   23505  QDUP: a pushed transaction id is already stored
 --   QT001  QTXN: an ack was rejected; the error's constraint name is the code of log_ack_rejection_v1
 --   22023  the request is malformed
---   40001  a queue was deleted concurrently
+--   40001  a queue was deleted concurrently, or an id in p_pids is stale
 --   other  errors of the key and timer procedures, such as 23514 for a failed precondition
 --
--- A push may carry a dedup watermark, "verified", with the "partitionId" and "window" for which it was
--- computed; without those two it is ignored. The value -2 needs neither. "suspects" lists the base
--- offsets of sidecar rows that the watermark does not cover.
+-- p has everything but the pushes, whose arrays are those of log_push_multi_v2. p_wait_ms limits the wait for
+-- each cursor, unless it is 0 or NULL.
 --
 -- With "requireConditions", a key write that can be refused is required unless it says otherwise, if the request has
 -- anything besides key operations. That would otherwise commit although the condition has failed.
 --
 -- If acks that carry "old" need more ids from the segments (see log_ack_locate_v1), nothing is applied
 -- and the result is "purged", with a range or null for each ack.
-CREATE OR REPLACE FUNCTION queen.log_transaction_wire_v1(p JSONB)
+CREATE OR REPLACE FUNCTION queen.log_transaction_v1(
+    p               JSONB,
+    p_wait_ms       INT,
+    p_queues        TEXT[],
+    p_partitions    TEXT[],
+    p_msg_counts    INT[],
+    p_hashes        BYTEA[],
+    p_verified      BIGINT[],
+    p_blobs         BYTEA[],
+    p_pids          UUID[],
+    p_windows       INT[],
+    p_suspect_ords  INT[],
+    p_suspect_bases BIGINT[]
+)
 RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    v_pids   UUID[];
-    v_locked BIGINT;
     v_tenant UUID := COALESCE((p ->> '_tenant')::UUID, '00000000-0000-0000-0000-000000000001');
-    v_pushes JSONB := COALESCE(NULLIF(p -> 'pushes', 'null'), '[]');
     v_acks   JSONB := COALESCE(NULLIF(p -> 'acks', 'null'), '[]');
-    v_done   JSONB[] := '{}';
+    v_pushes INT := COALESCE(cardinality(p_queues), 0);
+    v_pushed JSONB := '[]';
     v_acked  JSONB[] := '{}';
     v_found  JSONB[] := '{}';
     v_purged BOOLEAN := FALSE;
@@ -270,6 +280,10 @@ DECLARE
     v_extras JSONB := '{}';
     r        RECORD;
 BEGIN
+    IF p_wait_ms > 0 AND v_acks <> '[]' THEN
+        PERFORM queen.log_await_cursors_v2(v_tenant, array_agg((a.ack ->> 'partitionId')::UUID), array_agg(a.ack ->> 'group'), p_wait_ms)
+        FROM jsonb_array_elements(v_acks) AS a (ack);
+    END IF;
     PERFORM queen.require_active_tenant_v1(v_tenant);
     SELECT a.ack ->> 'partitionId' AS pid INTO r
     FROM jsonb_array_elements(v_acks) AS a (ack)
@@ -307,7 +321,7 @@ BEGIN
     -- Keys and timers come before every lock on the log, and use the same timestamp.
     IF jsonb_array_length(NULLIF(p -> 'kv', 'null')) > 0 THEN
         v_result := p -> 'kv';
-        IF p ? 'requireConditions' AND (v_pushes <> '[]' OR v_acks <> '[]' OR p ? 'timers') THEN
+        IF p ? 'requireConditions' AND (v_pushes > 0 OR v_acks <> '[]' OR p ? 'timers') THEN
             SELECT jsonb_agg(CASE WHEN jsonb_typeof(u.op) = 'object' AND (u.op ->> 'op' IN ('putIfAbsent', 'incr') OR u.op -> 'expect' <> 'null')
                                   THEN '{"required": true}' || u.op ELSE u.op END ORDER BY u.ord)
             INTO v_result FROM jsonb_array_elements(v_result) WITH ORDINALITY AS u (op, ord);
@@ -321,71 +335,20 @@ BEGIN
         v_extras := v_extras || jsonb_build_object('timers', queen.log_timers_apply_v1(v_result, v_tenant, p ->> '_producerSub', now()));
     END IF;
 
-    -- Create missing partitions, then lock all of them in one statement.
-    IF EXISTS (
-        SELECT FROM jsonb_array_elements(v_pushes) AS u (push)
-        WHERE queen.log_partition_id_v1(v_tenant, u.push ->> 'queue', u.push ->> 'partition') IS NULL
-    ) THEN
-        PERFORM queen.log_provision_v1(
-            array_agg(v_tenant), array_agg(u.push ->> 'queue'), array_agg(u.push ->> 'partition'))
-        FROM jsonb_array_elements(v_pushes) AS u (push);
+    IF v_pushes > 0 THEN
+        v_pushed := queen.log_push_multi_v1(p_queues, p_partitions, p_msg_counts, p_hashes, p_verified, p_blobs,
+            array_fill(v_tenant, ARRAY[cardinality(p_queues)]), p_pids, p_windows, p_suspect_ords, p_suspect_bases);
     END IF;
-    SELECT array_agg(DISTINCT l.id) INTO v_pids
-    FROM jsonb_array_elements(v_pushes) AS u (push)
-    CROSS JOIN LATERAL queen.log_partition_id_v1(v_tenant, u.push ->> 'queue', u.push ->> 'partition') AS l (id)
-    WHERE l.id IS NOT NULL;
-    IF cardinality(v_pids) < jsonb_array_length(v_pushes) THEN
-        PERFORM queen.log_hold_queues_v1(v_pids);
-    END IF;
-    PERFORM FROM queen.log_partitions AS l WHERE l.id = ANY (v_pids) ORDER BY l.id FOR NO KEY UPDATE;
-    GET DIAGNOSTICS v_locked = ROW_COUNT;
-    IF v_locked < cardinality(v_pids) THEN
-        -- A partition was deleted concurrently. The retry finds or creates its replacement.
-        RAISE EXCEPTION 'QTXN locked % of % partitions; transaction rolled back', v_locked, cardinality(v_pids)
-            USING ERRCODE = '40001';
-    END IF;
-
-    FOR r IN
-        SELECT u.push, u.push ->> 'queue' AS queue, u.push ->> 'partition' AS partition,
-               l.id, q.dedup_window_seconds AS secs, COALESCE((u.push ->> 'verified')::BIGINT, -1) AS verified
-        FROM jsonb_array_elements(v_pushes) WITH ORDINALITY AS u (push, ord)
-        JOIN queen.queues AS q ON q.tenant_id = v_tenant AND q.name = u.push ->> 'queue'
-        -- Join only locked partitions, because one created since then would be locked out of order.
-        JOIN queen.log_partitions AS l ON l.queue_id = q.id AND l.name = u.push ->> 'partition' AND l.id = ANY (v_pids)
-        ORDER BY u.ord
-    LOOP
-        IF r.push ? 'suspects' AND (r.push ->> 'partitionId')::UUID = r.id THEN
-            SELECT queen.log_push_multi_v1(
-                ARRAY[r.queue], ARRAY[r.partition], ARRAY[(r.push ->> 'count')::INT], ARRAY[decode(r.push ->> 'hashesHex', 'hex')],
-                ARRAY[r.verified], ARRAY[decode(r.push ->> 'blobB64', 'base64')], ARRAY[v_tenant], ARRAY[r.id],
-                ARRAY[(r.push ->> 'window')::INT], array_agg(1), array_agg(x.base::BIGINT)) -> 0
-            INTO v_result
-            FROM jsonb_array_elements_text(r.push -> 'suspects') AS x (base);
-        ELSE
-            v_result := queen.log_push_one_v1(
-                r.queue, r.partition, (r.push ->> 'count')::INT, decode(r.push ->> 'hashesHex', 'hex'),
-                CASE WHEN r.verified = -2
-                       OR (r.push ->> 'partitionId')::UUID = r.id AND r.secs <= (r.push ->> 'window')::INT
-                     THEN r.verified ELSE -1 END,
-                decode(r.push ->> 'blobB64', 'base64'), r.id, r.secs, v_tenant);
-        END IF;
-        IF v_result ->> 'status' <> 'queued' THEN
-            RAISE EXCEPTION 'QDUP duplicate messages in queue "%" partition "%"; transaction rolled back', r.queue, r.partition
+    FOR i IN 1..v_pushes LOOP
+        IF v_pushed -> (i - 1) ->> 'status' <> 'queued' THEN
+            RAISE EXCEPTION 'QDUP duplicate messages in queue "%" partition "%"; transaction rolled back', p_queues[i], p_partitions[i]
                 USING ERRCODE = 'unique_violation';
         END IF;
-        v_done := v_done || v_result;
     END LOOP;
-    IF cardinality(v_done) <> jsonb_array_length(v_pushes) THEN
-        -- If the names are valid, only a concurrent deletion can cause this.
-        RAISE EXCEPTION 'QTXN resolved % of % pushes; transaction rolled back',
-            cardinality(v_done), jsonb_array_length(v_pushes)
-            USING ERRCODE = CASE WHEN EXISTS (
-                SELECT FROM jsonb_array_elements(v_pushes) AS u (push)
-                WHERE COALESCE(u.push ->> 'queue', '') = '' OR u.push ->> 'partition' IS NULL
-            ) THEN 'invalid_parameter_value' ELSE 'serialization_failure' END;
-    END IF;
 
-    PERFORM queen.log_limit_cursor_wait_v1();
+    IF p_wait_ms > 0 AND v_acks <> '[]' THEN
+        PERFORM set_config('lock_timeout', p_wait_ms::TEXT, TRUE);
+    END IF;
     FOR r IN
         SELECT a.ack, a.ord, (a.ack ->> 'partitionId')::UUID AS pid, g.name AS grp
         FROM jsonb_array_elements(v_acks) WITH ORDINALITY AS a (ack, ord)
@@ -395,11 +358,11 @@ BEGIN
         v_result := queen.log_transaction_ack_v1(r.pid, r.grp, r.ack, v_found[r.ord]);
         IF v_result ? 'effects' THEN
             PERFORM queen.log_transaction_require_applied_v1(r.ack, v_found[r.ord], v_result,
-                (r.pid::TEXT || r.grp = v_cursor) IS TRUE, v_pushes = '[]' AND v_extras = '{}');
+                (r.pid::TEXT || r.grp = v_cursor) IS TRUE, v_pushes = 0 AND v_extras = '{}');
         END IF;
         v_cursor := r.pid::TEXT || r.grp;
         v_acked := v_acked || (v_result || jsonb_build_object('index', r.ord - 1));
     END LOOP;
-    RETURN v_extras || jsonb_build_object('ok', TRUE, 'pushes', to_jsonb(v_done), 'acks', to_jsonb(v_acked));
+    RETURN v_extras || jsonb_build_object('ok', TRUE, 'pushes', v_pushed, 'acks', to_jsonb(v_acked));
 END
 $$;

@@ -130,13 +130,13 @@ func (b *openAck) writers(wait time.Duration) map[string]func(context.Context) e
 	return map[string]func(context.Context) error{
 		"transaction": func(ctx context.Context) error {
 			return failure(b.store.Transaction(ctx, store.Transaction{
-				CursorWait: wait, Tenant: tenant, Pushes: []store.TxPush{txPush("q", b.freeName, 8)}, Acks: []store.TxAck{txAck(b.busy, group, "w-g", 0)},
+				CursorWait: wait, Tenant: tenant, Pushes: []store.PushSegment{segment("q", b.freeName, 8)}, Acks: []store.TxAck{txAck(b.busy, group, "w-g", 0)},
 			}))
 		},
 		"cycle": func(ctx context.Context) error {
 			return failure(b.store.StreamCycle(ctx, store.Cycle{
 				CursorWait: wait, Tenant: tenant, QueryID: query, PartitionID: b.busy, Group: group, Worker: "w-g",
-				Sinks: []store.TxPush{txPush("q", b.freeName, 9)}, Ack: &store.CycleAck{OK: true, Count: 1},
+				Sinks: []store.PushSegment{segment("q", b.freeName, 9)}, Ack: &store.CycleAck{OK: true, Count: 1},
 			}))
 		},
 	}

@@ -250,7 +250,7 @@ func TestATransactionAcksWholeBatches(t *testing.T) {
 	require.NoError(t, err)
 	tx.Acks = tx.Acks[:1]
 	tx.Acks[0].Group = "c"
-	tx.Pushes = []store.TxPush{txPush("q", "p", 500)}
+	tx.Pushes = []store.PushSegment{segment("q", "p", 500)}
 	_, err = b.store.Transaction(t.Context(), tx)
 	var rejected *store.TxRejectedError
 	require.ErrorAs(t, err, &rejected)

@@ -36,7 +36,7 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 		tx := store.Transaction{Tenant: store.DefaultTenant()}
 		for _, l := range rand.Perm(partitions)[:1+rand.IntN(partitions)] {
 			// Partitions 3 and 4 belong to a second queue, which the first push creates.
-			tx.Pushes = append(tx.Pushes, txPush([]string{"q", "q2"}[l/3], fmt.Sprint("p", l), id))
+			tx.Pushes = append(tx.Pushes, segment([]string{"q", "q2"}[l/3], fmt.Sprint("p", l), id))
 		}
 		for range 1 + rand.IntN(partitions*groups) {
 			a := txAck(pids[rand.IntN(partitions)], fmt.Sprint("g", rand.IntN(groups)), "") // without items it only locks, so it can be repeated
@@ -193,7 +193,7 @@ func TestTransactionLocksPartitionsBeforeItPushes(t *testing.T) {
 			}
 			go func() {
 				_, err := b.store.Transaction(t.Context(), store.Transaction{
-					Tenant: store.DefaultTenant(), Pushes: []store.TxPush{txPush("q", high, 2), txPush("q", low, 2)},
+					Tenant: store.DefaultTenant(), Pushes: []store.PushSegment{segment("q", high, 2), segment("q", low, 2)},
 				})
 				done <- err
 			}()

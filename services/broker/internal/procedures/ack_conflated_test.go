@@ -141,7 +141,7 @@ func TestStreamAckThatKeepsAConflatedLeasePassesItsMessage(t *testing.T) {
 	b := setup(t)
 	pid := b.failing("q", `{}`)
 	b.leaseNewest(pid, 6)
-	require.Equal(t, 1.0, b.resultOf(`SELECT queen.streams_ack_v1($1, $2, 'w', '{"count": 1}', FALSE)`, pid, group)["count"])
+	require.Equal(t, 1.0, b.resultOf(`SELECT queen.streams_ack_v2($1, $2, 'w', '{"count": 1}', FALSE, FALSE, 0)`, pid, group)["count"])
 	got := b.state(pid, group)
 	require.Equal(t, []any{int64(6), int64(6), ptr("w")}, []any{got.Committed, got.Consumed, got.Worker})
 }

@@ -45,7 +45,7 @@ func TestAckRequestsOnlyThePurgedPartOfItsBatch(t *testing.T) {
 		require.Equal(t, store.AckReport{Purged: c.want}, got)
 
 		out, err := b.transact(store.Transaction{
-			Pushes: []store.TxPush{txPush("out", "p", 70)},
+			Pushes: []store.PushSegment{segment("out", "p", 70)},
 			Acks:   []store.TxAck{{PartitionID: pid, Group: group, Worker: "w", Hashes: acks.Hashes, Statuses: acks.Statuses, Old: c.old}},
 		})
 		require.NoError(t, err)

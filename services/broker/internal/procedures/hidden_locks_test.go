@@ -72,7 +72,7 @@ func TestDeletionWaitsForATransactionThatWritesAPartitionTwice(t *testing.T) {
 		},
 		"transaction": func(ctx context.Context, s *calls.All) error {
 			_, err := s.Transaction(ctx, store.Transaction{
-				Tenant: store.DefaultTenant(), Pushes: []store.TxPush{txPush("q", "p", 2), txPush("q", "p", 3)},
+				Tenant: store.DefaultTenant(), Pushes: []store.PushSegment{segment("q", "p", 2), segment("q", "p", 3)},
 			})
 			return err
 		},

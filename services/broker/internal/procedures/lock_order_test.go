@@ -264,7 +264,7 @@ func (s *swarm) transaction(ctx context.Context) error {
 		tx.Acks = append(tx.Acks, txAck(b.PartitionID, b.Group, b.Worker, 1))
 	}
 	for range 1 + rand.IntN(3) {
-		tx.Pushes = append(tx.Pushes, txPush(s.queue(), s.partition(), rand.Uint64()))
+		tx.Pushes = append(tx.Pushes, segment(s.queue(), s.partition(), rand.Uint64()))
 	}
 	if rand.IntN(2) == 0 {
 		tx.KV, tx.Timers = list([]string{incr(oneOf("k", "l"), `"delta":1`)}), list([]string{s.timer()})

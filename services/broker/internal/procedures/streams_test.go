@@ -39,7 +39,7 @@ func (s *swarm) streams(ctx context.Context) error {
 			c.StateOps = append(c.StateOps, store.StateOp{Type: oneOf("upsert", "delete"), Key: key})
 		}
 		for _, queue := range s.queues()[:rand.IntN(4)] {
-			c.Sinks = append(c.Sinks, txPush(queue, s.partition(), rand.Uint64()))
+			c.Sinks = append(c.Sinks, segment(queue, s.partition(), rand.Uint64()))
 		}
 		if _, err := s.store.StreamCycle(ctx, c); err != nil {
 			return err

@@ -27,7 +27,7 @@ func TestTransactionWithKeysAndTimers(t *testing.T) {
 	b.kv(put("count", `"value":5,"forever":true`))
 	before := time.Now().Add(-time.Hour)
 	out := b.commit(store.Transaction{
-		Pushes: []store.TxPush{txPush("fresh", "p", 1)}, Acks: []store.TxAck{txAck(pid, group, "w", 4)}, ProducerSub: "me",
+		Pushes: []store.PushSegment{segment("fresh", "p", 1)}, Acks: []store.TxAck{txAck(pid, group, "w", 4)}, ProducerSub: "me",
 		KV:     list([]string{getOp("none"), incr("count", `"delta":1`), `{"op":"putIfAbsent","ns":"n","key":"count","value":1,"ttlSeconds":9}`}[:2]),
 		Timers: list([]string{schedule("later", 60_000), cancel("none"), schedule("soon", -1000)}),
 	})
@@ -49,7 +49,7 @@ func TestTransactionWithKeysAndTimers(t *testing.T) {
 	require.Equal(t, store.TimersApplied{}, none.Timers)
 	only := b.commit(store.Transaction{KV: list([]string{getOp("count")})})
 	require.Equal(t, 6., b.elements(only.KV, 1)[0]["value"])
-	lost := b.commit(store.Transaction{KV: list([]string{incr("count", `"delta":1,"max":6,"required":false`)}), Pushes: []store.TxPush{txPush("q", "p", 100)}})
+	lost := b.commit(store.Transaction{KV: list([]string{incr("count", `"delta":1,"max":6,"required":false`)}), Pushes: []store.PushSegment{segment("q", "p", 100)}})
 	require.Equal(t, "limit", b.elements(lost.KV, 1)[0]["reason"], "a failed write that is not required does not fail the transaction")
 	require.Len(t, lost.Pushes, 1)
 }
@@ -60,7 +60,7 @@ func TestTransactionWithKeysAndTimersChangesNothingWhenRejected(t *testing.T) {
 	const required = `{"op":"putIfAbsent","ns":"n","key":"taken","value":1,"forever":true,"required":true}`
 	good := func(b *bench, pid uuid.UUID) store.Transaction {
 		return store.Transaction{
-			Pushes: []store.TxPush{txPush("fresh", "p", 1), txPush("q", "p", 50)}, Acks: []store.TxAck{txAck(pid, group, "w", 1)},
+			Pushes: []store.PushSegment{segment("fresh", "p", 1), segment("q", "p", 50)}, Acks: []store.TxAck{txAck(pid, group, "w", 1)},
 			KV:     list([]string{put("new", `"value":1,"forever":true`), `{"op":"delete","ns":"n","key":"old"}`, incr("count", `"delta":1`)}),
 			Timers: list([]string{schedule("new", 0), cancel("old"), schedule("moved", 60_000)}),
 		}
@@ -101,10 +101,10 @@ func TestTransactionWithKeysAndTimersChangesNothingWhenRejected(t *testing.T) {
 		}, store.TxReasonBadRequest, ""},
 		"timers is not an array": {func(tx *store.Transaction) { tx.Timers = []byte(`7`) }, store.TxReasonMisaligned, "QTXN timers must be an array or null, not number; transaction rolled back"},
 		"a stored transaction id": {func(tx *store.Transaction) {
-			tx.Pushes = append(tx.Pushes, txPush("q", "p", 3))
+			tx.Pushes = append(tx.Pushes, segment("q", "p", 3))
 		}, store.TxReasonDuplicate, ""},
 		"a malformed push": {func(tx *store.Transaction) {
-			tx.Pushes = append(tx.Pushes, store.TxPush{Queue: "q", Partition: "p", Count: 2, Hashes: hash(1), Blob: []byte{1}})
+			tx.Pushes = append(tx.Pushes, store.PushSegment{Queue: "q", Partition: "p", Count: 2, Hashes: hash(1), Blob: []byte{1}})
 		}, store.TxReasonMisaligned, ""},
 		"an unknown id": {func(tx *store.Transaction) { tx.Acks[0] = txAck(tx.Acks[0].PartitionID, group, "w", 99) }, store.TxReasonAckRejected, ""},
 		"another lease": {func(tx *store.Transaction) { tx.Acks[0].Worker = "x" }, store.TxReasonAckRejected, ""},
@@ -155,7 +155,7 @@ func TestTransactionLockOrder(t *testing.T) {
 	b.timers(schedule("t", 60_000))
 	tx := func() store.Transaction {
 		return store.Transaction{
-			Tenant: store.DefaultTenant(), Pushes: []store.TxPush{txPush("q", "p", 1000+rand.Uint64N(1<<40))}, Acks: []store.TxAck{txAck(pid, group, "w", 4)},
+			Tenant: store.DefaultTenant(), Pushes: []store.PushSegment{segment("q", "p", 1000+rand.Uint64N(1<<40))}, Acks: []store.TxAck{txAck(pid, group, "w", 4)},
 			KV: list([]string{incr("k", `"delta":1`)}), Timers: list([]string{schedule("t", 60_000)}),
 		}
 	}
@@ -216,7 +216,7 @@ func TestTransactionsWithKeysAndTimersDoNotDeadlock(t *testing.T) {
 					timers = append(timers, schedule(fmt.Sprintf("t%d", i), -rand.IntN(1000), fmt.Sprintf(`,"partition":"p%d"`, i)))
 				}
 				for _, i := range rand.Perm(3) {
-					tx.Pushes = append(tx.Pushes, txPush(fmt.Sprintf("q%d", i), "p", 1000+rand.Uint64N(1<<40)))
+					tx.Pushes = append(tx.Pushes, segment(fmt.Sprintf("q%d", i), "p", 1000+rand.Uint64N(1<<40)))
 					tx.Acks = append(tx.Acks, txAck(pids[i], group, "")) // without items it only locks, so it can be repeated
 				}
 				tx.KV, tx.Timers = list(kv[rand.IntN(3):]), list(timers[rand.IntN(3):])

@@ -15,12 +15,6 @@ import (
 	"github.com/queenmq/queen/services/internal/store"
 )
 
-// txPush builds a push for a transaction, as segment does for a bundle.
-func txPush(queue, partition string, ids ...uint64) store.TxPush {
-	s := segment(queue, partition, ids...)
-	return store.TxPush{Queue: queue, Partition: partition, Count: s.Count, Hashes: s.Hashes, Blob: s.Blob}
-}
-
 // txAck builds an ack that completes the given ids.
 func txAck(pid uuid.UUID, group, worker string, ids ...uint64) store.TxAck {
 	a := store.TxAck{PartitionID: pid, Group: group, Worker: worker, Hashes: hashes(ids...)}
@@ -79,7 +73,7 @@ func TestTransactionPushesAndAcks(t *testing.T) {
 	b.leased(p, "a", "w2", 0, 4)
 	b.leased(r, "a", "w3", -1, 1)
 	out := b.commit(store.Transaction{
-		Pushes: []store.TxPush{txPush("new.task", "x", 1, 2), txPush("q", "p", 100), txPush("new.task", "x", 3), txPush("new.task", "y", 1)},
+		Pushes: []store.PushSegment{segment("new.task", "x", 1, 2), segment("q", "p", 100), segment("new.task", "x", 3), segment("new.task", "y", 1)},
 		Acks:   []store.TxAck{txAck(r, "a", "w3", 11), txAck(p, "b", "w1", 2, 3), txAck(p, "a", "", 1, 4)},
 	})
 	require.Equal(t, []store.AckOutcome{
@@ -168,10 +162,10 @@ func TestTransactionRejectedChangesNothing(t *testing.T) {
 		text   string
 	}{
 		"a stored transaction id": {func(_ *bench, _ uuid.UUID, tx *store.Transaction) {
-			tx.Pushes = append(tx.Pushes, txPush("q", "p", 77, 3))
+			tx.Pushes = append(tx.Pushes, segment("q", "p", 77, 3))
 		}, "duplicate", `QDUP duplicate messages in queue "q" partition "p"; transaction rolled back`},
 		"an id repeated by two pushes": {func(_ *bench, _ uuid.UUID, tx *store.Transaction) {
-			tx.Pushes = append(tx.Pushes, txPush("q", "new", 1), txPush("q", "new", 1))
+			tx.Pushes = append(tx.Pushes, segment("q", "new", 1), segment("q", "new", 1))
 		}, "duplicate", `QDUP duplicate messages in queue "q" partition "new"; transaction rolled back`},
 		"an unknown id": {func(_ *bench, pid uuid.UUID, tx *store.Transaction) {
 			tx.Acks = append(tx.Acks, txAck(pid, group, "w", 1, 99))
@@ -223,16 +217,16 @@ func TestTransactionRejectedChangesNothing(t *testing.T) {
 			tx.Acks = append(tx.Acks, txAck(pid, group, "", 1))
 		}, "ack_rejected", ""},
 		"a malformed segment": {func(_ *bench, _ uuid.UUID, tx *store.Transaction) {
-			tx.Pushes = append(tx.Pushes, store.TxPush{Queue: "q", Partition: "p", Count: 2, Hashes: hash(1), Blob: []byte{1}})
-		}, "misaligned", "QPUSH bad segment: 2 messages, 16 bytes of hashes; transaction rolled back"},
+			tx.Pushes = append(tx.Pushes, store.PushSegment{Queue: "q", Partition: "p", Count: 2, Hashes: hash(1), Blob: []byte{1}})
+		}, "misaligned", "QPUSH bad segment: the count is below 1 or does not match the hashes; transaction rolled back"},
 		"a push without a queue": {func(_ *bench, _ uuid.UUID, tx *store.Transaction) {
-			tx.Pushes = append(tx.Pushes, txPush("", "p", 1))
-		}, "misaligned", "QTXN resolved 1 of 2 pushes; transaction rolled back"},
+			tx.Pushes = append(tx.Pushes, segment("", "p", 1))
+		}, "misaligned", "QMULTI resolved 1 of 2 segments; transaction rolled back"},
 		"an ack without its statuses": {func(_ *bench, pid uuid.UUID, tx *store.Transaction) {
 			tx.Acks = append(tx.Acks, store.TxAck{PartitionID: pid, Group: group, Hashes: hashes(1, 2), Statuses: statuses(ok)})
 		}, "misaligned", "ack 1 has 2 hashes and 1 statuses; transaction rolled back"},
 		"a name the database cannot hold": {func(_ *bench, _ uuid.UUID, tx *store.Transaction) {
-			tx.Pushes = append(tx.Pushes, txPush("a\x00b", "p", 1))
+			tx.Pushes = append(tx.Pushes, segment("a\x00b", "p", 1))
 		}, "db_error", ""},
 	}
 	for name, c := range cases {
@@ -244,7 +238,7 @@ func TestTransactionRejectedChangesNothing(t *testing.T) {
 			b.leased(pid, group, "w", 0, 4)
 			b.leased(first, group, "w", -1, 0)
 			tx := store.Transaction{
-				Pushes: []store.TxPush{txPush("fresh", "p", 1)},
+				Pushes: []store.PushSegment{segment("fresh", "p", 1)},
 				Acks:   []store.TxAck{txAck(first, group, "w", 1)},
 			}
 			c.bad(b, pid, &tx)
@@ -286,7 +280,7 @@ func TestTransactionAckWithoutLeasesIsNotChecked(t *testing.T) {
 	pid := b.partition()
 	b.leased(pid, group, "w", 0, 4)
 	b.expireLease(pid, group)
-	_, err := b.transact(store.Transaction{Acks: []store.TxAck{txAck(pid, group, "", 4)}, Pushes: []store.TxPush{txPush("out", "p", 1)}})
+	_, err := b.transact(store.Transaction{Acks: []store.TxAck{txAck(pid, group, "", 4)}, Pushes: []store.PushSegment{segment("out", "p", 1)}})
 	require.ErrorContains(t, err, "its ack has no effect", "message 1 has failed and is not named")
 	require.True(t, b.commit(store.Transaction{Acks: []store.TxAck{txAck(pid, group, "", 1, 4)}}).Acks[0].Released)
 }
@@ -294,17 +288,17 @@ func TestTransactionAckWithoutLeasesIsNotChecked(t *testing.T) {
 func TestTransactionChecksOnlySuspectRowsBelowTheWatermark(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.commit(store.Transaction{Pushes: []store.TxPush{txPush("q", "p", 1)}})
-	again := txPush("q", "p", 2)
-	pid := b.commit(store.Transaction{Pushes: []store.TxPush{again}}).Pushes[0].PartitionID
+	b.commit(store.Transaction{Pushes: []store.PushSegment{segment("q", "p", 1)}})
+	again := segment("q", "p", 2)
+	pid := b.commit(store.Transaction{Pushes: []store.PushSegment{again}}).Pushes[0].PartitionID
 	again.Verified, again.PartitionID, again.Window, again.Suspects = 1, pid, 3600, []int64{0, 1}
-	_, err := b.transact(store.Transaction{Pushes: []store.TxPush{again}})
+	_, err := b.transact(store.Transaction{Pushes: []store.PushSegment{again}})
 	var rejected *store.TxRejectedError
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, "duplicate", rejected.Reason)
 
 	again.Suspects = []int64{0} // omits the duplicate, which only a scan of the window would find
-	require.EqualValues(t, 2, b.commit(store.Transaction{Pushes: []store.TxPush{again}}).Pushes[0].BaseOffset)
+	require.EqualValues(t, 2, b.commit(store.Transaction{Pushes: []store.PushSegment{again}}).Pushes[0].BaseOffset)
 }
 
 // A dedup watermark is valid for one partition id and window. Generated ids need no duplicate
@@ -330,9 +324,9 @@ func TestTransactionValidatesDedupWatermarks(t *testing.T) {
 		"generated ids (trusted)":         {store.VerifiedMinted, uuid.Nil, 0, false},
 	}
 	for name, c := range cases {
-		push := txPush("q", "p", 3)
+		push := segment("q", "p", 3)
 		push.Verified, push.PartitionID, push.Window = c.verified, c.pid, c.window
-		_, err := b.transact(store.Transaction{Pushes: []store.TxPush{push}, Acks: []store.TxAck{txAck(pid, "none", "", 1)}})
+		_, err := b.transact(store.Transaction{Pushes: []store.PushSegment{push}, Acks: []store.TxAck{txAck(pid, "none", "", 1)}})
 		var rejected *store.TxRejectedError
 		require.ErrorAs(t, err, &rejected, name)
 		want := "ack_rejected" // the pushes were accepted
@@ -348,7 +342,7 @@ func TestTransactionWithoutDedupStoresAgain(t *testing.T) {
 	b := setup(t)
 	b.configure("q", `{"dedupWindowSeconds":0}`, true)
 	b.partition()
-	out := b.commit(store.Transaction{Pushes: []store.TxPush{txPush("q", "p", 3)}})
+	out := b.commit(store.Transaction{Pushes: []store.PushSegment{segment("q", "p", 3)}})
 	require.Equal(t, int64(8), out.Pushes[0].BaseOffset)
 }
 
@@ -394,6 +388,29 @@ func TestTransactionWireForms(t *testing.T) {
 		}
 		require.Equal(t, c.row, b.state(pid, group), name)
 	}
+}
+
+// The procedure takes segments as JSON, and ignores a watermark whose partition id is stale.
+func TestTransactionWirePushes(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	pid := b.partition()
+	push := func(partition string, id uint64, watermark string) string {
+		return fmt.Sprintf(`{"queue":"q","partition":%q,"count":1,"hashesHex":"%x","blobB64":"eA=="%s}`, partition, hash(id), watermark)
+	}
+	watermark := func(pid uuid.UUID, suspect int) string {
+		return fmt.Sprintf(`,"verified":7,"partitionId":%q,"window":3600,"suspects":[%d]`, pid, suspect)
+	}
+	for _, unchecked := range []string{"", watermark(uuid.New(), 0), watermark(pid, 3)} {
+		_, err := b.wireTx(`{"pushes":[` + push("new", 3, "") + `,` + push("p", 3, unchecked) + `]}`)
+		require.ErrorContains(t, err, `QDUP duplicate messages in queue "q" partition "p"`)
+	}
+	resp, err := b.wireTx(`{"pushes":[` + push("new", 3, "") + `,` + push("p", 3, watermark(pid, 0)) + `]}`)
+	require.NoError(t, err)
+	var out struct{ Pushes []struct{ BaseOffset int64 } }
+	require.NoError(t, json.Unmarshal([]byte(resp), &out))
+	require.Equal(t, []struct{ BaseOffset int64 }{{0}, {8}}, out.Pushes)
+	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.log_segments WHERE blob = 'x'`))
 }
 
 // The results of acks are in execution order, each with its position in the request.

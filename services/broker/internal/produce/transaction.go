@@ -40,10 +40,10 @@ type TxPushes struct {
 	first      map[idKey]uuid.UUID // the id of the first message with each transaction id
 	windows    map[string]bool     // whether a queue deduplicates; read when one of its ids repeats
 
-	segments  []store.TxPush
-	markedAt  time.Time      // before the cache was asked for their watermarks
-	submitted bool           // the database may have seen the segments
-	stored    []store.TxPush // the segments that the commit stored
+	segments  []store.PushSegment
+	markedAt  time.Time           // before the cache was asked for their watermarks
+	submitted bool                // the database may have seen the segments
+	stored    []store.PushSegment // the segments that the commit stored
 }
 
 type txKey struct{ queue, partition string }
@@ -159,7 +159,7 @@ func (b *TxPushes) Pack(ctx context.Context, exact bool) error {
 		if p.given {
 			verified = store.VerifiedNone
 		}
-		b.segments = append(b.segments, store.TxPush{
+		b.segments = append(b.segments, store.PushSegment{
 			Queue: p.queue, Partition: p.partition, Count: packed.Count, Hashes: packed.Hashes, Blob: packed.Blob, Verified: verified,
 		})
 	}
@@ -191,12 +191,12 @@ func (b *TxPushes) SetWatermarks(ctx context.Context) error {
 	return nil
 }
 
-func (b *TxPushes) partitionOf(p *store.TxPush) dedup.Partition {
+func (b *TxPushes) partitionOf(p *store.PushSegment) dedup.Partition {
 	return dedup.Partition{Tenant: b.tenant, Queue: p.Queue, Partition: p.Partition}
 }
 
 // Submit returns the segments for one attempt. From the second attempt on, it renews their watermarks.
-func (b *TxPushes) Submit(ctx context.Context) ([]store.TxPush, error) {
+func (b *TxPushes) Submit(ctx context.Context) ([]store.PushSegment, error) {
 	if b.submitted {
 		if err := b.SetWatermarks(ctx); err != nil {
 			return nil, err

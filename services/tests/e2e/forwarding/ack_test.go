@@ -9,7 +9,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-const ack, ackSQL = "ack", "log_ack_round"
+const ack, ackSQL = "ack", "log_ack_batches"
 
 func TestOnlySmallAcksOfFullBatchesAreForwarded(t *testing.T) {
 	t.Parallel()

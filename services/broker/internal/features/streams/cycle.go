@@ -1,10 +1,8 @@
 package streams
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"time"
 
 	"github.com/google/uuid"
@@ -102,7 +100,14 @@ func storeCycle(tenant uuid.UUID, req *CycleRequest) store.Cycle {
 		c.StateOps[i] = store.StateOp(op)
 	}
 	if a := req.Ack; a != nil {
-		c.Worker, c.Ack = a.LeaseID, &store.CycleAck{OK: a.OK, Count: a.Count, Hash: req.ackIdentity}
+		c.Worker, c.Ack = a.LeaseID, &store.CycleAck{OK: a.OK, Count: a.Count, Digests: req.digests}
+		if a.TransactionID != "" {
+			hash := segment.Hash(a.TransactionID)
+			c.Ack.Hash = hash[:]
+		}
+		if a.HasOffset {
+			c.Ack.Offset = &a.Offset
+		}
 	}
 	return c
 }
@@ -199,34 +204,18 @@ func (c *cycle) response(out *store.CycleResult) wire.CycleResponse {
 // CycleRequest is a cycle with what the database needs to recognise a repeat.
 type CycleRequest struct {
 	wire.CycleRequest
-	ackIdentity []byte // for store.CycleAck.Hash
+	digests []byte // of its body
 }
-
-// The first two parts of store.CycleAck.Hash, which digests may follow. One that is absent has all its bits set.
-const (
-	offsetAt      = 16 // after the hash of the transaction id
-	identityBytes = offsetAt + 8
-)
 
 // ReadCycle reads the body of a cycle.
 func ReadCycle(body []byte, keys *entry.DigestKeys) (CycleRequest, wire.Warnings, error) {
 	cycle, warnings, err := wire.ReadCycle(body)
 	req := CycleRequest{CycleRequest: cycle}
-	if err != nil || cycle.Ack == nil {
-		return req, warnings, err
+	// A cycle that writes nothing gets no digest: a filter sends the same one for each message that it drops.
+	if err == nil && cycle.Ack != nil && !cycle.Ack.HasOffset && !cycle.ReleaseLease && len(cycle.StateOps)+len(cycle.Sinks) > 0 {
+		req.digests = keys.Digests(body)
 	}
-	req.ackIdentity = bytes.Repeat([]byte{0xff}, identityBytes)
-	if id := cycle.Ack.TransactionID; id != "" {
-		hash := segment.Hash(id)
-		copy(req.ackIdentity, hash[:])
-	}
-	if cycle.Ack.HasOffset {
-		binary.BigEndian.PutUint64(req.ackIdentity[offsetAt:], uint64(cycle.Ack.Offset))
-	} else if !cycle.ReleaseLease && len(cycle.StateOps)+len(cycle.Sinks) > 0 {
-		// A cycle that writes nothing gets no digest: a filter sends the same one for each message that it drops.
-		req.ackIdentity = append(req.ackIdentity, keys.Digests(body)...)
-	}
-	return req, warnings, nil
+	return req, warnings, err
 }
 
 // createdAtLayout is the format of a segment's time in all responses.
