@@ -76,7 +76,6 @@ DECLARE
     v_queue       queen.queues;
     v_partition   TEXT;
     v_delay       INT;
-    v_now         TIMESTAMPTZ;
     v_counts      JSONB;
     v_retries     INT := 0;
     v_max_retries INT;
@@ -237,28 +236,25 @@ BEGIN
     END IF;
 
     IF v_action = 'halt' OR v_delay IS NOT NULL THEN
-        v_now := clock_timestamp();
-        UPDATE queen.log_consumers AS l
-        SET committed = v_new, total_consumed = c.total_consumed + v_delta,
-            worker_id = NULL, batch_end = NULL, lease_expires_at = NULL, superseded = queen.log_supersede_v1(l.superseded, l.worker_id),
-            batch_retry_count = COALESCE(v_max_retries, 0), retry_counts = NULLIF(v_counts, '{}'),
-            retry_at = v_now + v_delay * INTERVAL '1 millisecond',
-            halted_offset = CASE WHEN v_action = 'halt' THEN v_signal_off END,
-            failed_offset = v_signal_off, failed_at = v_now, limited_until = c.limited_until, implicit_acks = c.implicit_acks,
-            (last_error, sealed_error) = (SELECT * FROM queen.log_failure_error_v1(p_partition_id, p_errors, p_sealed, v_head)),
-            -- attempt_count belongs to the first message of the batch.
-            failed_attempts = greatest(v_retries + 1, CASE WHEN c.conflated OR v_signal_off = c.attempt_offset THEN c.attempt_count END)
-        WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
+        c.failed_at := clock_timestamp();
+        c.failed_offset := v_signal_off;
+        c.retry_at := c.failed_at + v_delay * INTERVAL '1 millisecond';
+        c.halted_offset := CASE WHEN v_action = 'halt' THEN v_signal_off END;
+        -- attempt_count belongs to the first message of the batch.
+        c.failed_attempts := greatest(v_retries + 1, CASE WHEN c.conflated OR v_signal_off = c.attempt_offset THEN c.attempt_count END);
+        SELECT * INTO c.last_error, c.sealed_error FROM queen.log_failure_error_v1(p_partition_id, p_errors, p_sealed, v_head);
         v_result := v_result || jsonb_build_object('halted', v_action = 'halt', 'delayMs', COALESCE(v_delay, 0),
             'queue', v_queue.name, 'partition', v_partition);
     ELSIF v_new >= v_awaited THEN
-        UPDATE queen.log_consumers AS l
-        SET committed = v_new, total_consumed = c.total_consumed + v_delta,
-            batch_retry_count = COALESCE(v_max_retries, 0), retry_counts = NULLIF(v_counts, '{}'),
-            retry_at = NULL, failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL
-        WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
+        c.retry_at := NULL;
+        c.failed_at := NULL;
+        c.failed_attempts := NULL;
+        c.last_error := NULL;
+        c.sealed_error := NULL;
         v_result := v_result || '{"waitEnded": true}';
-    ELSIF v_action <> 'advance' OR v_delta > 0 THEN
+    END IF;
+
+    IF v_action <> 'advance' OR v_delta > 0 THEN
         UPDATE queen.log_consumers AS l
         SET committed = v_new,
             total_consumed = c.total_consumed + v_delta + CASE WHEN v_action = 'drop' THEN 1 + COALESCE(v_skipped, 0) ELSE 0 END,
@@ -274,7 +270,9 @@ BEGIN
             batch_retry_count = COALESCE(v_max_retries, 0),
             retry_counts = NULLIF(v_counts, '{}'), limited_until = c.limited_until, gaps = c.gaps, implicit_acks = c.implicit_acks,
             attempt_offset = CASE WHEN v_action <> 'complete' THEN c.attempt_offset END,
-            attempt_count = CASE WHEN v_action <> 'complete' THEN c.attempt_count ELSE 0 END
+            attempt_count = CASE WHEN v_action <> 'complete' THEN c.attempt_count ELSE 0 END,
+            retry_at = c.retry_at, halted_offset = c.halted_offset, failed_offset = c.failed_offset, failed_at = c.failed_at,
+            failed_attempts = c.failed_attempts, last_error = c.last_error, sealed_error = c.sealed_error
         WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
     END IF;
 
