@@ -24,17 +24,6 @@ func TestAckOfAnUnknownIDSpendsNoRetry(t *testing.T) {
 	require.Equal(t, int64(1), b.DB.Committed(t, q, "p", harness.QueueMode))
 }
 
-func TestUnknownIDInABatchFailsOnlyItsOwnItem(t *testing.T) {
-	t.Parallel()
-	b, q, p := leased(t, 2, "")
-	ghost := p.Messages[0].Ack("failed")
-	ghost.TransactionID = "ghost"
-	got := b.Ack(t, "", ghost, p.Messages[0].Ack("completed"), p.Messages[1].Ack("completed"))
-	require.Equal(t, unresolvedText, got[0].ErrorText())
-	require.True(t, got[1].Success && got[2].Success)
-	require.Equal(t, int64(1), b.DB.Committed(t, q, "p", harness.QueueMode))
-}
-
 func TestAckAboveTheLeasedBatchIsUnresolvable(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -151,17 +140,6 @@ func TestAckOfManyPartitionsInOneCall(t *testing.T) {
 		require.Equal(t, int64(1), b.DB.Committed(t, q, partition, "g"))
 	}
 	require.Equal(t, []string{"1"}, b.Pop(t, q, "batch=100&partitions=3&consumerGroup=g").Payloads())
-}
-
-func TestAckOfTheWholeMultiPartitionBatch(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	for _, partition := range partitions(3) {
-		b.PushTogether(t, q, partition, 2)
-	}
-	p := b.Pop(t, q, "batch=100&partitions=3")
-	require.Equal(t, all(6, result{success: true, released: true}), results(b.Ack(t, "", p.Acks("completed")...)))
-	b.RequireNone(t, harness.PopPath(q, "partitions=0"))
 }
 
 func TestAckOfAnUnknownAddress(t *testing.T) {

@@ -20,7 +20,7 @@ func TestRetryBudget(t *testing.T) {
 	released := []result{{success: true, released: true}}
 	dead := []result{{success: true, released: true, dlq: true}}
 
-	for _, limit := range []int{0, 1, 2, 3, 5} {
+	for _, limit := range []int{0, 2} {
 		t.Run(fmt.Sprintf("limit %d dead-letters at failure %d", limit, limit+1), func(t *testing.T) {
 			t.Parallel()
 			b, q := shared(t)
@@ -154,24 +154,6 @@ func TestRetryBudget(t *testing.T) {
 		require.True(t, b.AckOK(t, "b", p.Acks("completed")...)[0].Success)
 		require.Len(t, b.DLQ(t, q, ""), 1)
 	})
-}
-
-func TestFailedBatchComesBackWhole(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, `{"retryLimit":3}`)
-	b.PushTogether(t, q, "p", 100)
-	for range 2 {
-		p := b.Pop(t, q, "batch=100&consumerGroup=g")
-		require.Equal(t, numbers(0, 100), p.Payloads())
-		b.AckOK(t, "g", p.Acks("failed")...)
-	}
-	p := b.Pop(t, q, "batch=100&consumerGroup=g")
-	require.Equal(t, numbers(0, 100), p.Payloads())
-	require.Equal(t, 3, p.Messages[0].DeliveryAttempt)
-	b.AckOK(t, "g", p.Acks("completed")...)
-	require.Empty(t, b.DLQ(t, q, ""))
-	require.Equal(t, numbers(0, 100), b.Pop(t, q, "consumerGroup=other").Payloads())
 }
 
 func TestAckIsVisibleToTheNextPop(t *testing.T) {

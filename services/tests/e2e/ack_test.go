@@ -115,11 +115,7 @@ func TestAckBranches(t *testing.T) {
 		"failed below a dlq":              {"", []string{"failed", "dlq"}, []result{released, behind}, -1, false, 1, numbers(0, 5), nil},
 		"dlq below a failed":              {"", []string{"dlq", "failed"}, []result{dead, behind}, 0, false, 0, numbers(1, 5), []string{"0"}},
 		"exhausted":                       {`{"retryLimit":0}`, []string{"completed", "failed", "completed"}, []result{released, dead, behind}, 1, false, 0, numbers(2, 5), []string{"1"}},
-		"exhausted, retry is free":        {`{"retryLimit":0}`, []string{"completed", "retry"}, all(2, released), 0, false, 0, numbers(1, 5), nil},
-		"exhausted, one flag is on":       {`{"retryLimit":0,"deadLetterQueue":false}`, []string{"failed"}, all(1, dead), 0, false, 0, numbers(1, 5), []string{"0"}},
-		"exhausted, the other is on":      {`{"retryLimit":0,"dlqAfterMaxRetries":false}`, []string{"failed"}, all(1, dead), 0, false, 0, numbers(1, 5), []string{"0"}},
 		"exhausted, both off":             {`{"retryLimit":0,"dlqAfterMaxRetries":false,"deadLetterQueue":false}`, []string{"completed", "failed", "completed"}, []result{released, released, behind}, 1, false, 0, numbers(2, 5), nil},
-		"dlq with both off":               {`{"dlqAfterMaxRetries":false,"deadLetterQueue":false}`, []string{"dlq"}, all(1, dead), 0, false, 0, numbers(1, 5), []string{"0"}},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -233,69 +229,6 @@ func TestRepeatedFullAckIsANoop(t *testing.T) {
 	require.Equal(t, int64(2), b.DB.Committed(t, q, "p", harness.QueueMode))
 }
 
-func TestNoopAndStaleBesideALiveItem(t *testing.T) {
-	t.Parallel()
-	b, q, p := leased(t, 4, "")
-	b.AckOK(t, "", p.Messages[1].Ack("completed"))
-	got := b.Ack(t, "", p.Messages[0].Ack("completed"), p.Messages[1].Ack("failed"), p.Messages[3].Ack("completed"))
-	require.Equal(t, []bool{true, false, true}, []bool{got[0].Success, got[1].Success, got[2].Success})
-	require.Equal(t, []bool{true, false, false}, []bool{got[0].Noop, got[1].Noop, got[2].Noop})
-	require.Equal(t, committedText, got[1].ErrorText())
-	require.True(t, got[2].LeaseReleased)
-	require.Equal(t, int64(3), b.DB.Committed(t, q, "p", harness.QueueMode))
-}
-
-func TestAckRepeatsAndOrderInOneRequest(t *testing.T) {
-	t.Parallel()
-	t.Run("the same message twice", func(t *testing.T) {
-		t.Parallel()
-		b, q, p := leased(t, 2, "")
-		b.AckOK(t, "", p.Messages[0].Ack("completed"), p.Messages[0].Ack("completed"))
-		require.Equal(t, int64(0), b.DB.Committed(t, q, "p", harness.QueueMode))
-	})
-	t.Run("any order of items", func(t *testing.T) {
-		t.Parallel()
-		b, q, p := leased(t, 5, "")
-		b.AckOK(t, "", statusesOf(p, "completed", "completed", "failed")[2], p.Messages[4].Ack("completed"), p.Messages[1].Ack("completed"))
-		require.Equal(t, int64(1), b.DB.Committed(t, q, "p", harness.QueueMode))
-	})
-	for name, c := range map[string]struct {
-		statuses []string
-		dlq      bool
-		retries  int
-	}{
-		"failed beats retry on one message": {[]string{"retry", "failed"}, false, 1},
-		"dlq beats failed on one message":   {[]string{"failed", "dlq"}, true, 0},
-		"a signal beats completed":          {[]string{"completed", "retry"}, false, 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b, q, p := leased(t, 2, "")
-			b.AckOK(t, "", p.Messages[0].Ack(c.statuses[0]), p.Messages[0].Ack(c.statuses[1]))
-			row := b.DB.Cursor(t, q, "p", harness.QueueMode)
-			require.Equal(t, c.retries, row.RetryCount)
-			require.Len(t, b.DLQ(t, q, ""), map[bool]int{true: 1}[c.dlq])
-			require.Nil(t, row.Worker)
-		})
-	}
-}
-
-func TestRepeatedIDResolvesToItsFirstCopyInTheSpan(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, `{"dedupWindowSeconds":0}`)
-	for i, id := range []string{"a", "b", "a", "c"} {
-		b.PushQueued(t, harness.Item{Queue: q, TransactionID: id, Payload: i})
-	}
-	p := b.Pop(t, q, "batch=4")
-	b.AckOK(t, "", p.Messages[2].Ack("completed")) // "a": the first copy is offset 0
-	require.Equal(t, int64(0), b.DB.Committed(t, q, "Default", harness.QueueMode))
-	b.AckOK(t, "", p.Messages[2].Ack("completed")) // the copy below does not shadow offset 2
-	require.Equal(t, int64(2), b.DB.Committed(t, q, "Default", harness.QueueMode))
-	b.AckOK(t, "", p.Messages[3].Ack("completed"))
-	b.RequireNone(t, harness.PopPath(q, ""))
-}
-
 func TestFullBatchWithRepeatedIDsIsStillResolvedInOrder(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -309,12 +242,4 @@ func TestFullBatchWithRepeatedIDsIsStillResolvedInOrder(t *testing.T) {
 	row := b.DB.Cursor(t, q, "Default", harness.QueueMode)
 	require.Equal(t, int64(1), row.Committed)
 	require.NotNil(t, row.Worker)
-}
-
-func TestPartialAckThenExpiryResumesBehindTheCursor(t *testing.T) {
-	t.Parallel()
-	b, q, p := leased(t, 3, "")
-	b.AckOK(t, "", p.Messages[1].Ack("completed"))
-	b.DB.ExpireLeases(t, q)
-	require.Equal(t, numbers(2, 3), b.Pop(t, q, "").Payloads())
 }

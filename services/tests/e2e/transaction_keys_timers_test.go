@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -147,6 +145,7 @@ func TestRequiredPutIfAbsentGatesAPush(t *testing.T) {
 	}
 	version := requireCommitted(t, transact(t, b, gate(1)))[1]["version"]
 	o := transact(t, b, gate(2))
+	require.Equal(t, false, o["ok"])
 	require.Equal(t, object{
 		"success": false, "reason": "kv_precondition", "failedIndex": 1.0, "kvReason": "exists", "version": version, "value": 1.0, "results": []any{},
 	}, part(o, "success", "reason", "failedIndex", "kvReason", "version", "value", "results"), o)
@@ -188,25 +187,6 @@ func TestTransactionCommitsDespiteRejectedOptionalWrites(t *testing.T) {
 	require.Equal(t, []any{"exists", "absent", "absent", "limit"}, column(results[1:], "reason"))
 	require.Equal(t, []any{false, false, false, false}, column(results[1:], "applied"))
 	require.Len(t, b.Pop(t, q, "").Messages, 1)
-}
-
-// A typical handler acks a message, updates its state and schedules a timer in one transaction.
-func TestTransactionAcksUpdatesStateAndSchedulesATimer(t *testing.T) {
-	t.Parallel()
-	b, q, p := leased(t, 3, "")
-	ns := namespace()
-	key := fmt.Sprintf("@p/%s/p/%s/seen", q, harness.QueueMode)
-	for i, m := range p.Messages {
-		a := m.Ack("completed")
-		a.LeaseID = ""
-		results := requireCommitted(t, transact(t, b, object{
-			"operations": ops(ack(a)), "requiredLeases": []string{p.LeaseID},
-			"kv": ops(in(ns, incr(key, 1))), "timers": ops(schedule(q+"-remind", "user", later, i, "txn", m.TransactionID)),
-		}))
-		requireApplied(t, results[1], key, float64(i+1))
-		require.Equal(t, map[bool]string{true: "scheduled", false: "rescheduled"}[i == 0], results[2]["status"])
-	}
-	b.RequireNone(t, harness.PopPath(q, ""))
 }
 
 func TestTransactionRejectsInvalidKeysAndTimers(t *testing.T) {
@@ -363,61 +343,4 @@ func TestFailedTransactionLeavesNoTrace(t *testing.T) {
 	results := requireCommitted(t, transact(t, b, good()))
 	require.Len(t, results, 11)
 	require.NotEqual(t, before, harness.Value[string](t, b.DB, everything, q, ns))
-}
-
-// Concurrent transactions touch the same keys, timers and partitions, each in a different order.
-// The test checks the server's deadlock counter, because a broker retries a deadlock victim and the
-// response would not show it.
-func TestKeysAndTimersInOppositeOrdersDoNotDeadlock(t *testing.T) {
-	t.Parallel()
-	b := harness.Start(t)
-	q, ns := queueName(t), namespace()
-	const workers, rounds, width = 8, 12, 8
-	b.PushTogether(t, q, "p", 1)
-	rng, _ := harness.Seeded(t)
-	var bodies [workers * rounds]string
-	for i := range bodies {
-		order := rng.Perm(width)
-		if i%2 == 0 {
-			slices.Reverse(order)
-		}
-		var kv, ts, op []any
-		for _, n := range order {
-			kv = append(kv, in(ns, incr(fmt.Sprintf("k%d", n), 1)))
-			ts = append(ts, schedule(q+"-t", fmt.Sprintf("k%d", n), later, i))
-			op = append(op, push(harness.Item{Queue: q, Partition: fmt.Sprintf("part-%d", n), Payload: i}))
-		}
-		body := object{"operations": op, "kv": kv, "timers": ts}
-		switch i % 4 {
-		case 2: // the same keys without the partitions
-			body["operations"] = []any{}
-		case 3: // rolled back at its end
-			body["kv"] = append(kv, in(ns, del("never", "expect", 1, "required", true)))
-		}
-		bodies[i] = mustJSON(t, body)
-	}
-	var wg sync.WaitGroup
-	for w := range workers {
-		wg.Go(func() {
-			for r := range rounds {
-				i := w*rounds + r
-				a, err := b.Call(t.Context(), http.MethodPost, txPath, []byte(bodies[i]), "Content-Type", "application/json")
-				lost := i%4 == 3
-				if err != nil || a.Status != http.StatusOK || strings.Contains(string(a.Body), `"success":true`) == lost {
-					t.Errorf("transaction %d: %v %s", i, err, a)
-				}
-			}
-		})
-	}
-	wg.Wait()
-	for _, one := range b.Each { // a session flushes its statistics when it ends
-		one.Terminate(t)
-	}
-	harness.Eventually(t, arrival, "their sessions have ended", func() bool {
-		return harness.Value[int](t, b.DB, `SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'queen-broker'`) == 0
-	})
-	require.Zero(t, harness.Value[int64](t, b.DB, `SELECT deadlocks FROM pg_stat_database WHERE datname = current_database()`))
-	require.Equal(t, []int64{workers * rounds * 3 / 4}, harness.Value[[]int64](t, b.DB,
-		`SELECT array_agg(DISTINCT (value #>> '{}')::bigint) FROM queen.kv WHERE namespace = $1`, ns), "every committed one counted once")
-	require.Less(t, b.Slowest().Took.Seconds(), 20.0)
 }

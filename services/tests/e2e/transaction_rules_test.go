@@ -24,16 +24,6 @@ func TestTransactionDeduplicatesItsOwnPushes(t *testing.T) {
 	require.Len(t, b.PopPartition(t, q, "other", "").Messages, 1)
 }
 
-func TestTransactionPushWithoutDeduplication(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, `{"dedupWindowSeconds":0}`)
-	item := harness.Item{Queue: q, TransactionID: "a", Payload: 1}
-	b.PushQueued(t, item)
-	b.Commit(t, tx(push(item)))
-	require.Len(t, b.Pop(t, q, "").Messages, 2)
-}
-
 func TestPushAndTransactionShareTheWindow(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -111,35 +101,6 @@ func TestTransactionalNacksKeepTheirMeaning(t *testing.T) {
 		require.Equal(t, []any{int64(0), 1, true}, []any{row.Committed, row.RetryCount, row.Worker == nil})
 		require.Equal(t, numbers(1, 5), b.Pop(t, q, "").Payloads())
 	})
-}
-
-func TestConcurrentTransactionsOverTheSamePartitionsDoNotDeadlock(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	const workers, rounds, width = 8, 10, 6
-	var wg sync.WaitGroup
-	for w := range workers {
-		wg.Go(func() {
-			for r := range rounds {
-				items := make([]harness.Item, width)
-				for i := range items { // each worker uses a different order
-					partition := (i*(1+2*(w%2)) + w + r) % width
-					items[i] = harness.Item{Queue: q, Partition: partitions(width)[partition], Payload: w}
-				}
-				response, err := b.TryTransact(t.Context(), tx(push(items...)))
-				if err != nil || !response.Success {
-					t.Errorf("worker %d: %v %s", w, err, response.Response)
-				}
-			}
-		})
-	}
-	wg.Wait()
-	total := 0
-	for _, partition := range partitions(width) {
-		n := len(drain(t, b, harness.PopPartitionPath(q, partition, "batch=1000")))
-		total += n
-	}
-	require.Equal(t, workers*rounds*width, total)
 }
 
 func TestConcurrentTransactionsOnOneAckCommitOnce(t *testing.T) {

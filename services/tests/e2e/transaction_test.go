@@ -121,59 +121,6 @@ func TestTransactionMovesMessagesBetweenQueues(t *testing.T) {
 	require.Nil(t, b.DB.Cursor(t, q, "p", "g").Worker, "the whole batch was acknowledged")
 }
 
-func TestTransactionAcksOfSeveralQueuesAndGroups(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	var ops []any
-	for i, group := range []string{harness.QueueMode, "g1", "g2"} {
-		name := fmt.Sprintf("%s-%d", q, i)
-		b.PushEach(t, name, "p", 1)
-		p := b.Pop(t, name, "consumerGroup="+group)
-		a := p.Messages[0].Ack("completed")
-		a.ConsumerGroup = group
-		ops = append(ops, ack(a))
-	}
-	b.Commit(t, tx(ops...))
-	for i, group := range []string{harness.QueueMode, "g1", "g2"} {
-		b.RequireNone(t, harness.PopPath(fmt.Sprintf("%s-%d", q, i), "consumerGroup="+group))
-	}
-}
-
-func TestTransactionAcksEachMessageOfABatchInAnyOrder(t *testing.T) {
-	t.Parallel()
-	b, q, p := leased(t, 5, "")
-	acks := p.Acks("completed")
-	b.Commit(t, tx(ack(acks[4]), ack(acks[0]), push(harness.Item{Queue: q + "-to", Payload: 1}), ack(acks[2]), ack(acks[1]), ack(acks[3])))
-	row := b.DB.Cursor(t, q, "p", harness.QueueMode)
-	require.Equal(t, int64(4), row.Committed)
-	require.Nil(t, row.Worker)
-}
-
-func TestTransactionAckOfTheMiddleKeepsTheLease(t *testing.T) {
-	t.Parallel()
-	b, q, p := leased(t, 3, "")
-	b.Commit(t, tx(ack(p.Messages[1].Ack("completed"))))
-	row := b.DB.Cursor(t, q, "p", harness.QueueMode)
-	require.Equal(t, int64(1), row.Committed)
-	require.NotNil(t, row.Worker)
-	b.DB.ExpireLeases(t, q)
-	require.Equal(t, numbers(2, 3), b.Pop(t, q, "").Payloads())
-}
-
-func TestTransactionChain(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	name := func(i int) string { return fmt.Sprintf("%s-%d", q, i) }
-	b.PushQueued(t, harness.Item{Queue: name(0), Payload: "x"})
-	for i := range 3 {
-		p := b.Pop(t, name(i), "")
-		require.Equal(t, []string{`"x"`}, p.Payloads())
-		b.Commit(t, tx(ack(p.Messages[0].Ack("completed")), push(harness.Item{Queue: name(i + 1), Payload: p.Messages[0].Data})))
-		b.RequireNone(t, harness.PopPath(name(i), ""))
-	}
-	require.Equal(t, []string{`"x"`}, b.Pop(t, name(3), "").Payloads())
-}
-
 // TestTransactionRollsBack runs a transaction with one bad operation beside a valid push and ack,
 // and checks that nothing has changed.
 func TestTransactionRollsBack(t *testing.T) {

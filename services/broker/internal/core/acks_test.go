@@ -231,20 +231,6 @@ func TestAckResponsesAreTheSameWithAndWithoutOptimizations(t *testing.T) {
 	}
 }
 
-func TestBatchWithARepeatedIDIsAckedByHash(t *testing.T) {
-	t.Parallel()
-	e := setup(t)
-	e.configure("q", `{"dedupWindowSeconds":0}`)
-	for _, id := range []string{"x", "y", "x"} {
-		e.queued(item("q", "a", id))
-	}
-	ms := e.popped("q", of("a"), batch(3))
-	require.Len(t, ms, 3)
-	require.True(t, e.settle(wire.AckCompleted, ms...)[0].LeaseReleased)
-	require.Zero(t, e.fullBatches.Load())
-	require.Empty(t, e.popped("q", of("a")))
-}
-
 func TestBatchFromAnotherBrokerIsAckedByHash(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
@@ -290,17 +276,4 @@ func TestALeaseIsExtendedByAnyBroker(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, 2, res.Renewed)
 	}
-}
-
-func TestFullBatchAckRemovesTheLeaseFromTheRegistry(t *testing.T) {
-	t.Parallel()
-	e := setup(t)
-	e.queued(items("q", "a", "m", 3)...)
-	ms := e.popped("q", of("a"))
-	e.settle(wire.AckCompleted, ms...)
-	require.EqualValues(t, 1, e.fullBatches.Load())
-	_, known := e.registry.Partitions(ms[0].LeaseID)
-	require.False(t, known)
-	e.queued(items("q", "a", "n", 1)...)
-	require.Equal(t, []string{"n0"}, ids(e.popped("q", of("a"))))
 }

@@ -33,6 +33,8 @@ func TestAckByHashDecides(t *testing.T) {
 			store.AckOutcome{OK: true, Acked: 2, Offset: 2}, held(2, 12, 0)},
 		"order does not matter": {``, []uint64{3, 1, 2}, statuses(ok, ok, ok),
 			store.AckOutcome{OK: true, Acked: 3, Offset: 3}, held(3, 13, 0)},
+		"a message may be named twice": {``, []uint64{1, 1}, statuses(ok, ok),
+			store.AckOutcome{OK: true, Acked: 1, Offset: 1}, held(1, 11, 0)},
 		"other words for completed": {``, []uint64{1, 2, 3, 4}, statuses("success", "acked", "ok", ""),
 			store.AckOutcome{OK: true, Acked: 4, Offset: 4, Released: true}, finished(4, 14)},
 		"an unknown word contributes nothing": {``, []uint64{2, 3}, statuses(ok, "Completed"),

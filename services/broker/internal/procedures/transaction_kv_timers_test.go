@@ -79,6 +79,9 @@ func TestTransactionWithKeysAndTimersChangesNothingWhenRejected(t *testing.T) {
 		"a value that is too large": {func(tx *store.Transaction) {
 			tx.KV = list([]string{put("new", `"forever":true,"value":"`+strings.Repeat("x", 65535)+`"`)})
 		}, store.TxReasonTooLarge, "kv_value_too_large: operation 0: a value has at most 65536 bytes as JSON text; transaction rolled back"},
+		"a value that is too large only as stored": {func(tx *store.Transaction) {
+			tx.KV = list([]string{put("new", `"forever":true,"value":1e65536`)})
+		}, store.TxReasonTooLarge, ""},
 		"a page": {func(tx *store.Transaction) {
 			tx.KV = list([]string{`{"op":"getPrefix","ns":"n","prefix":"p"}`})
 		}, store.TxReasonBadRequest, "kv_get_prefix_not_allowed_in_transaction: operation 0: getPrefix is not allowed in a transaction; transaction rolled back"},
