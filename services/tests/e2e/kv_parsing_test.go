@@ -132,7 +132,7 @@ func TestKeysAndTimersWithoutTheDatabase(t *testing.T) {
 	for _, c := range [][3]string{
 		{"GET", "kv/n/k", ""}, {"PUT", "kv/n/k", putNew}, {"DELETE", "kv/n/k", ""}, {"POST", "kv", get},
 		{"GET", "resources/kv/namespaces", ""}, {"POST", "resources/kv/list", `{"namespace":"n"}`},
-		{"GET", "timers/q", ""}, {"GET", "timers/q/t", ""}, {"DELETE", "timers/q/t", ""}, {"POST", "timers", cancel},
+		{"GET", "timers/q", ""}, {"GET", "timers/q?mode=count&prefix=p", ""}, {"GET", "timers/q/t", ""}, {"DELETE", "timers/q/t", ""}, {"POST", "timers", cancel},
 		{"POST", "transaction", `{"kv":` + get + `,"timers":` + cancel + `}`}, {"POST", "system/kv-timers", `{"timersFire":false}`},
 	} {
 		a := send(t, s.Broker, asGo(), c[0], "/api/v1/"+c[1], c[2])

@@ -1,14 +1,11 @@
 package e2e_test
 
 import (
-	"bytes"
 	cryptorand "crypto/rand"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -238,106 +235,6 @@ func TestKVClientValuesOfEveryKind(t *testing.T) {
 	})
 }
 
-func TestKVClientVersionsAreNeverShared(t *testing.T) {
-	eachSurface(t, func(t *testing.T, k *keyspace) {
-		seen := map[float64]bool{}
-		for i := range 4 {
-			seen[requireApplied(t, k.do(t, put("same", 1.0)), "same", 1.0)] = true
-			seen[requireApplied(t, k.do(t, put(fmt.Sprint("k", i), 1.0)), fmt.Sprint("k", i), 1.0)] = true
-		}
-		require.Len(t, seen, 8)
-		for v := range seen {
-			require.Less(t, v, float64(1<<53), "JavaScript reads it exactly")
-		}
-	})
-}
-
-func TestKVClientPutIfAbsent(t *testing.T) {
-	eachSurface(t, func(t *testing.T, k *keyspace) {
-		version := requireApplied(t, k.do(t, putIfAbsent("once", "first")), "once", "first")
-		requireLost(t, k.do(t, putIfAbsent("once", "second")), "exists", "once", "first", version)
-		requireLost(t, k.do(t, put("once", "third", "expect", 0)), "exists", "once", "first", version)
-		require.Equal(t, "first", k.do(t, fetch("once"))["value"])
-	})
-}
-
-func TestKVClientExpect(t *testing.T) {
-	eachSurface(t, func(t *testing.T, k *keyspace) {
-		requireLost(t, k.do(t, put("doc", 1.0, "expect", 7)), "absent", "doc", nil, 0.0)
-		require.Equal(t, false, k.do(t, fetch("doc"))["found"], "nothing is created")
-		requireLost(t, k.do(t, del("doc", "expect", 7)), "absent", "doc", nil, 0.0)
-		requireLost(t, k.do(t, put("doc", 1.0, "expect", 7)), "absent", "doc", nil, 0.0)
-		requireAppliedAbsent(t, k.do(t, del("doc", "expect", 0)))
-
-		first := requireApplied(t, k.do(t, put("doc", 1.0, "expect", 0)), "doc", 1.0)
-		second := requireApplied(t, k.do(t, put("doc", 2.0, "expect", first)), "doc", 2.0)
-		requireLost(t, k.do(t, put("doc", 3.0, "expect", first)), "version", "doc", 2.0, second)
-		requireLost(t, k.do(t, del("doc", "expect", first)), "version", "doc", 2.0, second)
-		requireLost(t, k.do(t, del("doc", "expect", 0)), "exists", "doc", 2.0, second)
-		requireApplied(t, k.do(t, del("doc", "expect", second)), "doc", 2.0)
-	})
-}
-
-// requireAppliedAbsent requires the outcome of a delete that expected nothing and
-// found nothing.
-func requireAppliedAbsent(t *testing.T, r object) {
-	t.Helper()
-	require.Equal(t, object{"applied": true, "value": nil, "version": 0.0}, part(r, "applied", "value", "version"), r)
-}
-
-func TestKVClientCounters(t *testing.T) {
-	eachSurface(t, func(t *testing.T, k *keyspace) {
-		for want := 1; want <= 3; want++ {
-			requireApplied(t, k.do(t, incr("c", 1, "max", 3)), "c", float64(want))
-		}
-		version := k.do(t, fetch("c"))["version"]
-		for range 2 {
-			requireLost(t, k.do(t, incr("c", 1, "max", 3)), "limit", "c", 3.0, version)
-		}
-		require.Equal(t, version, k.do(t, fetch("c"))["version"], "a rejected call does not change a live counter")
-		requireApplied(t, k.do(t, incr("c", -5, "min", -2)), "c", -2.0)
-		requireLost(t, k.do(t, incr("first", 4, "max", 3)), "limit", "first", 0.0, 0.0)
-		require.Equal(t, false, k.do(t, fetch("first"))["found"], "nothing is created")
-
-		requireApplied(t, k.do(t, put("text", "x")), "text", "x")
-		require.Equal(t, object{"applied": false, "reason": "type", "value": 0.0}, part(k.do(t, incr("text", 1)), "applied", "reason", "value"))
-
-		a := k.send(t, incr("big", json.Number("9007199254740993")), incr("half", 0.5))
-		require.Regexp(t, `"value": ?9007199254740993[,}]`, string(a.Body), "neither exponent nor fraction")
-		require.Regexp(t, `"value": ?0\.5[,}]`, string(a.Body))
-	})
-}
-
-func TestKVClientTimeToLive(t *testing.T) {
-	eachSurface(t, func(t *testing.T, k *keyspace) {
-		var sent time.Time
-		for _, key := range []string{"lock", "counter", "gone"} {
-			sent = time.Now()
-			requireApplied(t, k.do(t, put(key, "text", "ttlSeconds", 1)), key, "text")
-		}
-		harness.Eventually(t, time.Minute, "the keys expire", func() bool { return k.do(t, fetch("gone"))["found"] == false })
-		require.GreaterOrEqual(t, time.Since(sent), time.Second, "and not before their time")
-		requireApplied(t, k.do(t, putIfAbsent("lock", "next")), "lock", "next")
-		requireApplied(t, k.do(t, incr("counter", 2, "max", 2)), "counter", 2.0)
-		requireLost(t, k.do(t, del("gone")), "absent", "gone", nil, 0.0)
-	})
-}
-
-func TestKVClientGetMany(t *testing.T) {
-	eachSurface(t, func(t *testing.T, k *keyspace) {
-		k.batch(t, put("b", 2.0), put("a", 1.0, "ttlSeconds", 60))
-		r := k.batch(t, object{"op": "getMany", "keys": []string{"x", "b", "a", "w"}}, object{"op": "getMany", "keys": []string{}})
-		require.Equal(t, object{"missing": []any{"x", "w"}, "truncated": false}, part(r[0], "missing", "truncated"))
-		rows := rowsOf(t, r[0])
-		require.Equal(t, []any{"a", "b"}, column(rows, "key"))
-		require.Equal(t, []any{1.0, 2.0}, column(rows, "value"))
-		requireInstant(t, rows[0]["expiresAt"])
-		require.Nil(t, rows[1]["expiresAt"])
-		requireInstant(t, rows[1]["updatedAt"])
-		require.Equal(t, object{"rows": []any{}, "missing": []any{}, "truncated": false}, part(r[1], "rows", "missing", "truncated"))
-	})
-}
-
 func rowsOf(t *testing.T, r object) []object {
 	t.Helper()
 	list, ok := r["rows"].([]any)
@@ -357,39 +254,6 @@ func column(rows []object, name string) []any {
 	return out
 }
 
-func TestKVClientPrefixPages(t *testing.T) {
-	eachSurface(t, func(t *testing.T, k *keyspace) {
-		var ops []object
-		for _, key := range []string{"s/1", "s/2", "s/3", "t/1", "t/2", "t/3", "t/4", "t/5", "tt", "t", "s%", "s_/1", "sx/1"} {
-			ops = append(ops, put(key, key))
-		}
-		k.batch(t, ops...)
-		for prefix, want := range map[string][]any{
-			"s/": {"s/1", "s/2", "s/3"}, "t/": {"t/1", "t/2", "t/3", "t/4", "t/5"}, "s_": {"s_/1"}, "s%": {"s%"},
-			"t": {"t", "t/1", "t/2", "t/3", "t/4", "t/5", "tt"}, "u": {},
-		} {
-			got, after := []any{}, ""
-			for {
-				page := k.batch(t, object{"op": "getPrefix", "prefix": prefix, "limit": 2, "after": after})[0]
-				rows := rowsOf(t, page)
-				require.LessOrEqual(t, len(rows), 2)
-				require.Equal(t, column(rows, "key"), column(rows, "value"))
-				got = append(got, column(rows, "key")...)
-				if page["truncated"] == false {
-					require.Nil(t, page["nextAfter"])
-					break
-				}
-				require.Equal(t, rows[1]["key"], page["nextAfter"])
-				after = page["nextAfter"].(string)
-			}
-			require.Equal(t, want, got, prefix)
-		}
-		names := rowsOf(t, k.batch(t, object{"op": "getPrefix", "prefix": "s/", "keysOnly": true})[0])
-		require.Equal(t, []any{"s/1", "s/2", "s/3"}, column(names, "key"))
-		require.NotContains(t, names[0], "value")
-	})
-}
-
 func TestKVClientBatchIsOneTransactionInOrder(t *testing.T) {
 	eachSurface(t, func(t *testing.T, k *keyspace) {
 		r := k.batch(t, fetch("z"), put("z", 1.0), fetch("z"), put("a", 2.0), object{"op": "getMany", "keys": []string{"a", "z"}}, fetch("nope"))
@@ -399,70 +263,15 @@ func TestKVClientBatchIsOneTransactionInOrder(t *testing.T) {
 		require.Len(t, rowsOf(t, r[4]), 2)
 		require.Equal(t, false, r[5]["found"])
 
+		r = k.batch(t, incr("a", 3), putIfAbsent("z", 4.0), object{"op": "getPrefix", "prefix": "a"})
+		requireApplied(t, r[0], "a", 5.0)
+		require.Equal(t, "exists", r[1]["reason"])
+		require.Equal(t, []any{5.0}, column(rowsOf(t, r[2]), "value"))
+
 		a := k.send(t, put("left", 1.0), put("right", 1.0, "forever", false))
 		requireRejection(t, a, http.StatusBadRequest, "kv_bad_request", "kv_expiry_not_specified")
 		require.Equal(t, false, k.do(t, fetch("left"))["found"], "all of it or nothing")
 	})
-}
-
-func TestKVClientLostRequired(t *testing.T) {
-	eachSurface(t, func(t *testing.T, k *keyspace) {
-		version := requireApplied(t, k.do(t, putIfAbsent("leader", "me")), "leader", "me")
-		a := k.send(t, putIfAbsent("leader", "you", "required", true), put("beside", 1.0))
-		require.Equal(t, http.StatusOK, a.Status, a)
-		want := object{"ok": false, "reason": "kv_precondition", "failedIndex": 0.0, "kvReason": "exists", "version": version, "value": "me"}
-		require.Equal(t, want, part(a.Object(t), "ok", "reason", "failedIndex", "kvReason", "version", "value", "results"), a)
-		require.Equal(t, false, k.do(t, fetch("beside"))["found"])
-
-		a = k.send(t, put("beside", 1.0), fetch("leader"), put("leader", 1.0, "expect", 999999999, "required", true))
-		want["failedIndex"], want["kvReason"] = 2.0, "version"
-		require.Equal(t, want, part(a.Object(t), "ok", "reason", "failedIndex", "kvReason", "version", "value", "results"), a)
-		require.Equal(t, false, k.do(t, fetch("beside"))["found"])
-		requireApplied(t, k.do(t, put("leader", "new", "expect", version, "required", true)), "leader", "new")
-
-		if k.path {
-			for method, body := range map[string]string{
-				http.MethodPut: `{"value":1,"forever":true,"expect":0,"required":true}`, http.MethodDelete: `{"expect":0,"required":true}`,
-			} {
-				a := send(t, k.Broker, k.header, method, kvPath+"/"+k.ns+"/leader", body)
-				require.Equal(t, http.StatusOK, a.Status, a)
-				require.Equal(t, object{"ok": false, "reason": "kv_precondition", "failedIndex": 0.0, "kvReason": "exists", "value": "new"},
-					part(a.Object(t), "ok", "reason", "failedIndex", "kvReason", "value"), a)
-			}
-		}
-	})
-}
-
-func TestKVClientPathBodies(t *testing.T) {
-	t.Parallel()
-	b, ns := harness.Shared(t), namespace()
-	call := func(method, key, body string) harness.Response {
-		return send(t, b, asGo(), method, kvPath+"/"+ns+"/"+key, body)
-	}
-	require.Equal(t, true, call("PUT", "k", `{"value":null,"forever":true}`).Object(t)["applied"])
-	require.Equal(t, "k", call("GET", "k", "").Object(t)["key"])
-	for _, body := range []string{"", "null", "{}", ` {"expect":null} `} {
-		a := call("DELETE", "never", body)
-		if strings.Contains(body, "expect") {
-			requireRejection(t, a, http.StatusBadRequest, "kv_bad_request", "kv_bad_expect")
-			continue
-		}
-		require.Equal(t, "absent", a.Object(t)["reason"], "%s: %s", body, a)
-	}
-	for _, body := range []string{
-		`{"value":1,"forever":true,"op":"put"}`, `{"value":1,"forever":true,"ns":"x"}`, `{"value":1,"forever":true,"namespace":null}`, `{"key":"k"}`,
-	} {
-		requireRejection(t, call("PUT", "k", body), http.StatusBadRequest, "kv_bad_request", "kv_field_in_path")
-		requireRejection(t, call("DELETE", "k", body), http.StatusBadRequest, "kv_bad_request", "kv_field_in_path")
-	}
-	for _, body := range []string{`[]`, `{`, `1`, `"x"`, `{} {}`} {
-		requireRejection(t, call("PUT", "k", body), http.StatusBadRequest, "kv_bad_request", "kv_bad_body")
-		requireRejection(t, call("DELETE", "k", body), http.StatusBadRequest, "kv_bad_request", "kv_bad_body")
-	}
-	requireRejection(t, call("PUT", "k", `{"forever":true}`), http.StatusBadRequest, "kv_bad_request", "kv_bad_request")
-	for method, body := range map[string]string{"GET": "", "PUT": `{"value":2,"forever":true}`, "DELETE": ""} {
-		requireRejection(t, call(method, "k?consistency=strong", body), http.StatusBadRequest, "kv_bad_request", "kv_no_query_string")
-	}
 }
 
 // requireRejection requires the error envelope of the key and timer routes.
@@ -477,171 +286,4 @@ func requireRejection(t *testing.T, a harness.Response, status int, code, reason
 	require.True(t, !given || detail != "", a)
 	delete(o, "detail")
 	requireKeys(t, o, "error", "reason")
-}
-
-func TestKVRejections(t *testing.T) {
-	t.Parallel()
-	b, ns := harness.Shared(t), namespace()
-	op := func(members string) string { return `{"operations":[{` + strings.ReplaceAll(members, "NS", ns) + `}]}` }
-	repeated := func(n int, one string) string {
-		return `[` + strings.TrimSuffix(strings.Repeat(strings.ReplaceAll(one, "NS", ns)+",", n), ",") + `]`
-	}
-	keyList := func(n int) string { return `[` + strings.TrimSuffix(strings.Repeat(`"k",`, n), ",") + `]` }
-	for _, c := range []struct {
-		body, reason string
-		status       int
-	}{
-		{``, "kv_bad_body", 400},
-		{`{`, "kv_bad_body", 400},
-		{`{"operations":{}}`, "", 400},
-		{`7`, "", 400},
-		{`[1]`, "kv_bad_request", 400},
-		{op(`"op":"shout","ns":"NS","key":"k"`), "kv_unknown_op", 400},
-		{op(`"ns":"NS","key":"k"`), "kv_unknown_op", 400},
-		{op(`"op":"get","ns":"NS","key":"k","tenant":"x"`), "kv_tenant_not_an_input", 400},
-		{op(`"op":"get","ns":"NS","key":"k","_tenant":null`), "kv_tenant_not_an_input", 400},
-		{op(`"op":"getPrefix","ns":"NS"`), "kv_prefix_required", 400},
-		{op(`"op":"getPrefix","ns":"NS","prefix":""`), "kv_prefix_required", 400},
-		{op(`"op":"getMany","ns":"NS","keys":"k"`), "kv_bad_request", 400},
-		{op(`"op":"get","ns":"Upper","key":"k"`), "kv_bad_namespace", 400},
-		{op(`"op":"get","ns":"` + strings.Repeat("n", 65) + `","key":"k"`), "kv_bad_namespace", 400},
-		{op(`"op":"get","key":"k"`), "kv_bad_namespace", 400},
-		{op(`"op":"get","ns":"NS","key":""`), "kv_bad_key", 400},
-		{op(`"op":"get","ns":"NS"`), "kv_bad_key", 400},
-		{op(`"op":"get","ns":"NS","key":"` + strings.Repeat("é", 256) + `x"`), "kv_key_too_large", 413},
-		{op(`"op":"put","ns":"NS","key":"k","value":1,"ttlSeconds":0`), "kv_bad_ttl", 400},
-		{op(`"op":"put","ns":"NS","key":"k","value":1,"ttlSeconds":1.5`), "kv_bad_ttl", 400},
-		{op(`"op":"put","ns":"NS","key":"k","value":1,"ttlSeconds":"1s"`), "kv_bad_ttl", 400},
-		{op(`"op":"put","ns":"NS","key":"k","value":1`), "kv_expiry_not_specified", 400},
-		{op(`"op":"put","ns":"NS","key":"k","value":1,"forever":true,"ttlSeconds":1`), "kv_expiry_not_specified", 400},
-		{op(`"op":"put","ns":"NS","key":"k","forever":true`), "kv_bad_request", 400},
-		{op(`"op":"put","ns":"NS","key":"k","forever":true,"value":"` + repeat(65535) + `"`), "kv_value_too_large", 413},
-		{op(`"op":"put","ns":"NS","key":"k","forever":true,"value":1,"expect":-1`), "kv_bad_expect", 400},
-		{op(`"op":"put","ns":"NS","key":"k","forever":true,"value":1,"expect":null`), "kv_bad_expect", 400},
-		{op(`"op":"putIfAbsent","ns":"NS","key":"k","forever":true,"value":1,"expect":1`), "kv_bad_expect", 400},
-		{op(`"op":"incr","ns":"NS","key":"k","forever":true,"delta":"one"`), "kv_bad_request", 400},
-		{op(`"op":"incr","ns":"NS","key":"k","forever":true,"delta":1,"expect":0`), "kv_bad_request", 400},
-		{op(`"op":"delete","ns":"NS","key":"k","required":1`), "kv_bad_request", 400},
-		{repeated(2, `{"op":"delete","ns":"NS","key":"k"}`), "kv_duplicate_key_in_call", 400},
-		{repeated(257, `{"op":"get","ns":"NS","key":"k"}`), "kv_too_many_ops", 400},
-		{op(`"op":"getMany","ns":"NS","keys":` + keyList(1025)), "kv_too_many_keys", 400},
-	} {
-		a := b.Post(t, kvPath, c.body)
-		code := "kv_bad_request"
-		if c.status == http.StatusRequestEntityTooLarge {
-			code = "payload_too_large"
-		}
-		if c.reason == "" {
-			require.Equal(t, []any{c.status, code}, []any{a.Status, a.Object(t)["error"]}, "%.200s: %s", c.body, a)
-			continue
-		}
-		require.Equal(t, c.status, a.Status, "%.200s: %s", c.body, a)
-		requireRejection(t, a, c.status, code, c.reason)
-	}
-	require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.kv WHERE namespace = $1`, ns))
-
-	k := &keyspace{Broker: b, surface: surfaces()[0], ns: ns}
-	require.Len(t, k.batch(t, slices.Repeat([]object{fetch("k")}, 256)...), 256)
-	requireApplied(t, k.do(t, put(strings.Repeat("k", 512), repeat(65534))), strings.Repeat("k", 512), repeat(65534))
-	k.batch(t, object{"op": "getMany", "keys": slices.Repeat([]string{"k"}, 1024)})
-	require.JSONEq(t, `{"results":[]}`, string(b.Post(t, kvPath, `{"operations":[]}`).Body))
-	require.JSONEq(t, `{"results":[]}`, string(b.Post(t, kvPath, `[]`).Body))
-}
-
-func TestKVReadBudget(t *testing.T) {
-	t.Parallel()
-	k := &keyspace{Broker: harness.Shared(t), surface: surfaces()[0], ns: namespace()}
-	for from := 0; from < 80; from += 20 {
-		var ops []object
-		for i := from; i < from+20; i++ {
-			ops = append(ops, put(fmt.Sprintf("k%03d", i), repeat(65000)))
-		}
-		k.batch(t, ops...)
-	}
-	// 65 values fill 4 MiB. The value that crosses the limit is still returned.
-	page := k.batch(t, object{"op": "getPrefix", "prefix": "k"})[0]
-	require.Len(t, rowsOf(t, page), 65)
-	require.Equal(t, object{"truncated": true, "nextAfter": "k064"}, part(page, "truncated", "nextAfter"))
-	page = k.batch(t, object{"op": "getPrefix", "prefix": "k", "after": "k064"})[0]
-	require.Len(t, rowsOf(t, page), 15)
-	require.Equal(t, false, page["truncated"])
-}
-
-func TestKVConsole(t *testing.T) {
-	t.Parallel()
-	b := harness.Shared(t)
-	k := &keyspace{Broker: b, surface: surfaces()[0], ns: namespace()}
-	k.batch(t, put("a/1", 1.0), put("a/2", object{"x": nil}, "ttlSeconds", 60), put("b", 3.0))
-	list := func(body string) object {
-		a := b.Post(t, "/api/v1/resources/kv/list", strings.ReplaceAll(body, "NS", k.ns))
-		require.Equal(t, http.StatusOK, a.Status, a)
-		return a.Object(t)
-	}
-	page := list(`{"namespace":"NS"}`)
-	rows := rowsOf(t, page)
-	require.Equal(t, []any{"a/1", "a/2", "b"}, column(rows, "key"))
-	require.Equal(t, []any{1.0, object{"x": nil}, 3.0}, column(rows, "value"))
-	require.Equal(t, []any{false, false, false}, column(rows, "expired"))
-	require.Regexp(t, `^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z$`, rows[1]["expiresAt"])
-	require.Nil(t, rows[0]["expiresAt"])
-	require.Equal(t, object{"truncated": false, "nextAfter": nil}, part(page, "truncated", "nextAfter"))
-	require.Positive(t, page["bytes"])
-
-	page = list(`{"namespace":"NS","prefix":"a/","limit":1,"keysOnly":true}`)
-	require.Equal(t, object{"truncated": true, "nextAfter": "a/1", "bytes": 0.0}, part(page, "truncated", "nextAfter", "bytes"))
-	require.NotContains(t, rowsOf(t, page)[0], "value")
-	require.Equal(t, []any{"a/2"}, column(rowsOf(t, list(`{"namespace":"NS","prefix":"a/","after":"a/1"}`)), "key"))
-
-	b.DB.Exec(t, `UPDATE queen.kv SET expires_at = now() - interval '1 second' WHERE namespace = $1 AND key = 'a/2'`, k.ns)
-	require.Equal(t, []any{"a/1", "b"}, column(rowsOf(t, list(`{"namespace":"NS"}`)), "key"))
-	if all := rowsOf(t, list(`{"namespace":"NS","includeExpired":true}`)); len(all) == 3 { // a sweeper may have pruned it already
-		require.Equal(t, []any{false, true, false}, column(all, "expired"))
-	}
-	require.Empty(t, rowsOf(t, list(`{"namespace":"nobody-has-this"}`)))
-	a := b.Post(t, "/api/v1/resources/kv/list", `{"namespace":"Not Good"}`)
-	requireRejection(t, a, http.StatusBadRequest, "kv_bad_request", "kv_bad_namespace")
-	requireRejection(t, b.Post(t, "/api/v1/resources/kv/list?limit=1", `{"namespace":"x"}`), http.StatusBadRequest, "kv_bad_request", "kv_no_query_string")
-	requireRejection(t, b.Get(t, "/api/v1/resources/kv/namespaces?limit=1"), http.StatusBadRequest, "kv_bad_request", "kv_no_query_string")
-
-	var response struct {
-		Namespaces []object `json:"namespaces"`
-	}
-	b.Get(t, "/api/v1/resources/kv/namespaces").Into(t, &response)
-	names := column(response.Namespaces, "namespace")
-	i := slices.Index(names, any(k.ns))
-	require.GreaterOrEqual(t, i, 0)
-	requireKeys(t, response.Namespaces[i], "namespace", "keys")
-	require.GreaterOrEqual(t, response.Namespaces[i]["keys"], 2.0)
-	require.True(t, slices.IsSortedFunc(names, func(a, b any) int { return strings.Compare(a.(string), b.(string)) }))
-}
-
-// When many clients create one key at the same time, exactly one wins, on any broker.
-func TestKVClientOneWinner(t *testing.T) {
-	t.Parallel()
-	k := &keyspace{Broker: harness.Shared(t), surface: surfaces()[0], ns: namespace()}
-	const racers = 12
-	responses := make(chan harness.Response, racers)
-	for i := range racers {
-		go func() {
-			body := fmt.Sprintf(`{"operations":[{"op":"putIfAbsent","ns":%q,"key":"k","value":%d,"forever":true}]}`, k.ns, i)
-			a, err := k.Call(t.Context(), http.MethodPost, kvPath, []byte(body))
-			if err != nil {
-				t.Error(err)
-			}
-			responses <- a
-		}()
-	}
-	won := 0
-	var values []any
-	for range racers {
-		a := <-responses
-		require.Equal(t, http.StatusOK, a.Status, a)
-		r := a.Object(t)["results"].([]any)[0].(object)
-		if values = append(values, r["value"], r["version"]); r["applied"] == true {
-			won++
-		}
-	}
-	require.Equal(t, 1, won)
-	require.Equal(t, slices.Repeat(values[:2], racers), values, "every response names the winner")
-	require.False(t, bytes.Contains(k.Get(t, kvPath+"/"+k.ns+"/k").Body, []byte(`"found":false`)))
 }

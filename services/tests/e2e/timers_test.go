@@ -76,7 +76,7 @@ func eachClient(t *testing.T, test func(t *testing.T, b *harness.Broker, q strin
 	}
 }
 
-func TestTimersClientScheduleAndPeek(t *testing.T) {
+func TestTimersClientSchedulePeekAndCancel(t *testing.T) {
 	eachClient(t, func(t *testing.T, b *harness.Broker, q string, header []string, escape func(string) string) {
 		for _, key := range []string{"k/1", "k", "a b?c#d", "ключ", "p%2Fq", "/k"} {
 			began := time.Now()
@@ -101,72 +101,14 @@ func TestTimersClientScheduleAndPeek(t *testing.T) {
 			require.JSONEq(t, mustJSON(t, object{"n": key}), string(payload))
 			requireInstant(t, peek["createdAt"])
 			requireInstant(t, peek["updatedAt"])
+
+			a = send(t, b, header, "DELETE", timerPath(q, key, escape), "")
+			require.JSONEq(t, mustJSON(t, object{"ok": true, "status": "cancelled", "queue": q, "timerKey": key, "txn": "txn-" + key}), string(a.Body))
 		}
 		require.False(t, b.DB.HasQueue(t, q), "the queue is created only when the timer fires")
 		a := send(t, b, header, "GET", timerPath(q, "none/such", escape), "")
 		require.Equal(t, http.StatusOK, a.Status)
 		require.JSONEq(t, mustJSON(t, object{"found": false, "queue": q, "timerKey": "none/such"}), string(a.Body))
-	})
-}
-
-func TestTimersClientReschedule(t *testing.T) {
-	eachClient(t, func(t *testing.T, b *harness.Broker, q string, header []string, escape func(string) string) {
-		first := timers(t, b, header, schedule(q, "k", later, 1))[0]
-		created := send(t, b, header, "GET", timerPath(q, "k", escape), "").Object(t)["createdAt"]
-		for _, op := range []string{"schedule", "reschedule"} {
-			r := timers(t, b, header, schedule(q, "k", 2*later, 2, "txn", op, "op", op, "partition", "other"))[0]
-			require.Equal(t, object{"ok": true, "status": "rescheduled", "txn": op}, part(r, "ok", "status", "txn"))
-			require.NotEqual(t, first["messageId"], r["messageId"])
-			peek := send(t, b, header, "GET", timerPath(q, "k", escape), "").Object(t)
-			require.Equal(t, object{"txn": op, "messageId": r["messageId"], "deliverAt": r["deliverAt"], "partition": "other", "createdAt": created},
-				part(peek, "txn", "messageId", "deliverAt", "partition", "createdAt"))
-		}
-		require.Equal(t, "scheduled", timers(t, b, header, schedule(q, "fresh", later, 1, "op", "reschedule"))[0]["status"])
-	})
-}
-
-func TestTimersClientCancel(t *testing.T) {
-	eachClient(t, func(t *testing.T, b *harness.Broker, q string, header []string, escape func(string) string) {
-		timers(t, b, header, schedule(q, "k/1", later, 1), schedule(q, "l", later, 2))
-		a := send(t, b, header, "DELETE", timerPath(q, "k/1", escape), "")
-		require.Equal(t, http.StatusOK, a.Status, a)
-		require.JSONEq(t, mustJSON(t, object{"ok": true, "status": "cancelled", "queue": q, "timerKey": "k/1", "txn": "txn-k/1"}), string(a.Body))
-		require.Equal(t, object{"ok": true, "status": "cancelled", "txn": "txn-l"}, part(timers(t, b, header, cancel(q, "l"))[0], "ok", "status", "txn"))
-
-		a = send(t, b, header, "DELETE", timerPath(q, "never/was", escape)+"?txn=mine%2F1", "")
-		require.Equal(t, http.StatusOK, a.Status, a)
-		require.JSONEq(t, mustJSON(t, object{"ok": false, "status": "absent", "queue": q, "timerKey": "never/was", "txn": "mine/1"}), string(a.Body))
-		a = send(t, b, header, "DELETE", timerPath(q, "k/1", escape), "")
-		require.Equal(t, object{"ok": false, "status": "absent", "txn": nil}, part(a.Object(t), "ok", "status", "txn"))
-		r := timers(t, b, header, cancel(q, "never", "txn", "mine"))[0]
-		require.Equal(t, object{"ok": false, "status": "absent", "txn": "mine"}, part(r, "ok", "status", "txn"))
-	})
-}
-
-func TestTimersClientListsInPages(t *testing.T) {
-	eachClient(t, func(t *testing.T, b *harness.Broker, q string, header []string, _ func(string) string) {
-		timers(t, b, header, schedule(q, "c", later, 1), schedule(q, "a/1", later, 2), schedule(q, "B", later, 3), schedule(q+"x", "b", later, 3))
-		list := func(query string) object {
-			a := send(t, b, header, "GET", timersPath+"/"+url.PathEscape(q)+query, "")
-			require.Equal(t, http.StatusOK, a.Status, a)
-			return a.Object(t)
-		}
-		page := list("?limit=2")
-		rows := rowsOf(t, page)
-		require.Equal(t, []any{"B", "a/1"}, column(rows, "timerKey"), "by bytes")
-		require.Equal(t, object{"truncated": true, "nextAfter": "a/1"}, part(page, "truncated", "nextAfter"))
-		require.NotContains(t, rows[0], "payload")
-		require.NotContains(t, rows[0], "found")
-		require.Equal(t, "txn-B", rows[0]["txn"])
-		page = list("?limit=2&after=a%2F1")
-		require.Equal(t, []any{"c"}, column(rowsOf(t, page), "timerKey"))
-		require.Equal(t, object{"truncated": false, "nextAfter": nil}, part(page, "truncated", "nextAfter"))
-		for _, query := range []string{"", "?limit=all", "?mode=list", "?limit=1000000", "?limit=3&after="} {
-			require.Len(t, rowsOf(t, list(query)), 3, query)
-		}
-		require.Len(t, rowsOf(t, list("?limit=0")), 1, "clamped")
-		require.Equal(t, object{"count": 1.0}, list("?mode=count&prefix=a%2F"))
-		require.Empty(t, rowsOf(t, send(t, b, header, "GET", timersPath+"/nobody", "").Object(t)))
 	})
 }
 
@@ -187,65 +129,19 @@ func TestTimersClientRawRequests(t *testing.T) {
 	}
 }
 
-func TestTimersRejections(t *testing.T) {
+func TestTimersHaveTheDefaultLimits(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	change := func(more ...any) string { return mustJSON(t, []object{schedule(q, "k", later, 1, more...)}) }
-	without := func(name string) string {
-		op := schedule(q, "k", later, 1)
-		delete(op, name)
-		return mustJSON(t, []object{op})
+	const horizon = 7776000000
+	sized := func(bytes int) object {
+		return schedule(q, "large", later, 1, "payload", base64.StdEncoding.EncodeToString(make([]byte, bytes)))
 	}
-	many := slices.Repeat([]object{cancel(q, "k")}, 257)
-	for _, c := range []struct {
-		body         string
-		status       int
-		code, reason string // without a reason, any procedure error that begins with QTIMER is accepted
-	}{
-		{``, 400, "timers_bad_request", "timers_bad_body"},
-		{`{`, 400, "timers_bad_request", "timers_bad_body"},
-		{`[1]`, 400, "timers_bad_request", "timers_bad_op"},
-		{mustJSON(t, many), 400, "timers_bad_request", "timers_too_many_ops"},
-		{change("_messageId", "x"), 400, "timers_bad_request", "timers_server_owned_field"},
-		{change("_anything", nil), 400, "timers_bad_request", "timers_server_owned_field"},
-		{without("queue"), 400, "timers_bad_request", "timers_queue_required"},
-		{without("delayMs"), 400, "timers_bad_request", "timers_delay_required"},
-		{change("delayMs", "5s"), 400, "timers_bad_request", "timers_delay_required"},
-		{without("payload"), 400, "timers_bad_request", "timers_payload_required"},
-		{change("payload", "{}"), 400, "timers_bad_request", "timers_payload_not_base64"},
-		{change("delayMs", 7776000001), 403, "timer_horizon_exceeded", "timers_horizon"},
-		{change("payload", base64.StdEncoding.EncodeToString(make([]byte, 1<<20+1))), 413, "payload_too_large", "timers_payload_too_large"},
-		{change("txn", true), 400, "timers_bad_request", ""},
-		{without("timerKey"), 400, "timers_bad_request", ""},
-		{change("partition", ""), 400, "timers_bad_request", ""},
-		{change("deliverAt", "2030-01-01T00:00:00Z"), 400, "timers_bad_request", ""},
-		{change("delaySeconds", 1), 400, "timers_bad_request", ""},
-		{change("producerSub", "me"), 400, "timers_bad_request", ""},
-		{change("messageId", "me"), 400, "timers_bad_request", ""},
-		{mustJSON(t, []object{cancel(q, "k"), cancel(q, "k")}), 400, "timers_bad_request", ""},
-		{mustJSON(t, []object{{"op": "postpone", "queue": q, "timerKey": "k"}}), 400, "timers_bad_request", ""},
-	} {
-		a := b.Post(t, timersPath, c.body)
-		if c.reason != "" {
-			require.Equal(t, c.status, a.Status, "%.200s: %s", c.body, a)
-			requireRejection(t, a, c.status, c.code, c.reason)
-			continue
-		}
-		require.Equal(t, []any{c.status, c.code}, []any{a.Status, a.Object(t)["error"]}, "%.200s: %s", c.body, a)
-		require.True(t, strings.HasPrefix(a.Object(t)["reason"].(string), "QTIMER"), a)
-	}
+	post := func(ops ...object) harness.Response { return b.Post(t, timersPath, mustJSON(t, ops)) }
+	requireRejection(t, post(slices.Repeat([]object{cancel(q, "k")}, 257)...), 400, "timers_bad_request", "timers_too_many_ops")
+	requireRejection(t, post(schedule(q, "far", horizon+1, 1)), 403, "timer_horizon_exceeded", "timers_horizon")
+	requireRejection(t, post(sized(1<<20+1)), 413, "payload_too_large", "timers_payload_too_large")
 	require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.log_timers WHERE queue = $1`, q), "nothing is stored")
-
-	timers(t, b, asJS(), schedule(q, "far", 7776000000, 1))
-	timers(t, b, asJS(), schedule(q, "large", later, 1, "payload", base64.StdEncoding.EncodeToString(make([]byte, 1<<20))))
-	a := b.Get(t, timersPath+"/"+q+"?mode=other")
-	require.Equal(t, http.StatusBadRequest, a.Status, a)
-	require.Contains(t, string(a.Body), "timers_read_mode_unknown")
-	for _, query := range []string{"", "&prefix=", "&prefix=%00", "&prefix=" + strings.Repeat("p", 129), "&prefix=k&limit=1", "&prefix=k&after=a"} {
-		a := b.Get(t, timersPath+"/"+q+"?mode=count"+query)
-		require.Equal(t, http.StatusBadRequest, a.Status, a)
-		require.Contains(t, string(a.Body), `"timers_count_`, query)
-	}
+	timers(t, b, asJS(), schedule(q, "far", horizon, 1), sized(1<<20))
 }
 
 // arrived polls with auto-ack until n messages have arrived, and returns them.

@@ -67,17 +67,6 @@ func setupKeys(t testing.TB, cfg limits.QuotaConfig) (*keysBundle, *failing) {
 	return b, faults
 }
 
-// members sends a request and returns the members of the response.
-func (b *keysBundle) members(method, path, body string, status int) map[string]any {
-	b.t.Helper()
-	res, got := b.call(method, path, body)
-	require.Equal(b.t, status, res.StatusCode, "%s %s: %s", method, path, got)
-	require.Equal(b.t, "application/json", res.Header.Get("Content-Type"))
-	var members map[string]any
-	require.NoError(b.t, json.Unmarshal([]byte(got), &members), got)
-	return members
-}
-
 // rejected requires an error response with the given status, code and reason.
 func (b *keysBundle) rejected(method, path, body string, status int, code, reason string) {
 	b.t.Helper()
@@ -92,30 +81,11 @@ func (b *keysBundle) rejected(method, path, body string, status int, code, reaso
 
 const batch = "/api/v1/kv"
 
-func TestKeyBatchResultsKeepRequestOrder(t *testing.T) {
-	t.Parallel()
-	b, _ := setupKeys(t, limits.QuotaConfig{})
-	for _, form := range []string{`[%s]`, ` {"operations":[%s]} `} {
-		got := b.members("POST", batch, fmt.Sprintf(form, `{"op":"get","ns":"n","key":"none"},
-			{"op":"incr","ns":"n","key":"c","delta":2,"forever":true},
-			{"op":"getMany","ns":"n","keys":["c","x"]}`), 200)
-		require.Len(t, got, 1)
-		results, ok := got["results"].([]any)
-		require.True(t, ok)
-		require.Len(t, results, 3)
-		for i, op := range []string{"get", "incr", "getMany"} {
-			element, _ := results[i].(map[string]any)
-			require.EqualValues(t, i, element["index"])
-			require.Equal(t, op, element["op"])
-		}
-	}
-}
-
 func TestEmptyBatchSkipsTheDatabase(t *testing.T) {
 	t.Parallel()
 	b, faults := setupKeys(t, limits.QuotaConfig{})
 	b.want("POST", batch, `[]`, 200, `{"results":[]}`)
-	b.want("POST", batch, `{"operations":[]}`, 200, `{"results":[]}`)
+	b.want("POST", batch, ` {"operations":[]} `, 200, `{"results":[]}`)
 	require.Zero(t, faults.calls)
 }
 
@@ -184,6 +154,7 @@ func TestMalformedKeyRequestsAreRejected(t *testing.T) {
 		{"POST", batch, ``, "kv_bad_body"},
 		{"POST", batch, `{`, "kv_bad_body"},
 		{"POST", batch, `{}`, "kv_bad_body"},
+		{"POST", batch, `{"operations":{}}`, "kv_bad_body"},
 		{"POST", batch, `7`, "kv_bad_body"},
 		{"POST", batch, `[] x`, "kv_bad_body"},
 		{"POST", batch, `[7]`, "kv_bad_request"},
@@ -193,6 +164,9 @@ func TestMalformedKeyRequestsAreRejected(t *testing.T) {
 		{"POST", batch, `[{"op":"get","ns":"n","key":"\u0000"}]`, "kv_bad_request"},
 		{"POST", batch, `[{"op":"get","ns":"n","key":"k","tenantId":"x"}]`, "kv_tenant_not_an_input"},
 		{"POST", batch, `[{"op":"put","ns":"n","key":"k","value":1}]`, "kv_expiry_not_specified"},
+		{"POST", batch, `[{"op":"put","ns":"n","key":"k","value":1,"ttlSeconds":"1s"}]`, "kv_bad_ttl"},
+		{"POST", batch, `[{"op":"delete","ns":"n","key":"k","required":1}]`, "kv_bad_request"},
+		{"POST", batch, `[{"op":"getMany","ns":"n","keys":["k"` + strings.Repeat(`,"k"`, 1024) + `]}]`, "kv_too_many_keys"},
 		{"POST", batch, `[{"op":"put","ns":"n","key":"k","value":"\ud800","forever":true}]`, "kv_bad_request"},
 		{"GET", one + "?x=1", ``, "kv_no_query_string"},
 		{"PUT", one + "?x=1", `{"value":1,"forever":true}`, "kv_no_query_string"},
@@ -210,6 +184,7 @@ func TestMalformedKeyRequestsAreRejected(t *testing.T) {
 		{"PUT", one, `{"forever":true}`, "kv_bad_request"},
 		{"DELETE", one, `7`, "kv_bad_body"},
 		{"DELETE", one, `null null`, "kv_bad_body"},
+		{"DELETE", one, ` {"expect":null} `, "kv_bad_expect"},
 		{"GET", "/api/v1/kv/N/k", ``, "kv_bad_namespace"},
 		{"GET", "/api/v1/kv/n/", ``, "kv_bad_key"},
 		{"GET", "/api/v1/kv/n/%ff", ``, "kv_bad_key"},

@@ -337,6 +337,17 @@ func (b *bundle) want(method, path, body string, status int, response string) {
 	require.Equal(b.t, "application/json", res.Header.Get("Content-Type"), "%s %s", method, path)
 }
 
+// members sends a request and returns the members of the response.
+func (b *bundle) members(method, path, body string, status int) map[string]any {
+	b.t.Helper()
+	res, got := b.call(method, path, body)
+	require.Equal(b.t, status, res.StatusCode, "%s %s: %s", method, path, got)
+	require.Equal(b.t, "application/json", res.Header.Get("Content-Type"))
+	var members map[string]any
+	require.NoError(b.t, json.Unmarshal([]byte(got), &members), got)
+	return members
+}
+
 // dial opens a connection for raw requests.
 func (b *bundle) dial() (net.Conn, *bufio.Reader) {
 	b.t.Helper()

@@ -1,19 +1,16 @@
 package httpapi_test
 
 import (
-	"context"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
@@ -25,62 +22,37 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
-	"github.com/queenmq/queen/services/internal/testing/pgtest"
 	"github.com/queenmq/queen/services/internal/testing/sqltest"
-	"github.com/queenmq/queen/services/internal/wire"
 )
 
-// timersFake returns a description of each call as its result.
-type timersFake struct{ rejection error }
-
-func (f *timersFake) response(format string, args ...any) (json.RawMessage, error) {
-	if f.rejection != nil {
-		return nil, f.rejection
-	}
-	return json.Marshal(fmt.Sprintf(format, args...))
+// timersBundle is an API with the real timer service and its own database.
+type timersBundle struct {
+	*bundle
+	sql    *sqltest.Bench
+	quotas *limits.Quotas
 }
 
-func (f *timersFake) Apply(_ context.Context, _ uuid.UUID, sub string, ops json.RawMessage) (json.RawMessage, error) {
-	if f.rejection != nil {
-		return nil, f.rejection
-	}
-	return slices.Clone(ops), nil
-}
-
-func (f *timersFake) Cancel(_ context.Context, _ uuid.UUID, queue, key, txn string) (json.RawMessage, error) {
-	return f.response("cancel %s|%s|%s", queue, key, txn)
-}
-
-func (f *timersFake) Peek(_ context.Context, _ uuid.UUID, queue, key string) (json.RawMessage, error) {
-	return f.response("peek %s|%s", queue, key)
-}
-
-func (f *timersFake) List(_ context.Context, _ uuid.UUID, queue, after string, limit int) (json.RawMessage, error) {
-	return f.response("list %s|%s|%d", queue, after, limit)
-}
-
-func (f *timersFake) Count(_ context.Context, _ uuid.UUID, queue, prefix string) (int64, error) {
-	return int64(len(queue + prefix)), f.rejection
-}
-
-func setupTimers(t *testing.T) (*bundle, *timersFake) {
+func setupTimers(t testing.TB, adjust ...func(*parts)) *timersBundle {
 	t.Helper()
-	fake := &timersFake{}
-	return setup(t, func(d *parts) { d.timers.Timers = fake }), fake
+	b := &timersBundle{sql: sqltest.New(t)}
+	db := calls.New(b.sql.DB)
+	b.quotas = brokertest.Quotas(limits.QuotaConfig{}, db, logtest.New(t))
+	service := timers.New(timers.Deps{
+		Store: db, Edge: timers.NewEdge(brokertest.Defaults(config.Timers{}), b.quotas, produce.NewIDs()), Quota: b.quotas, Announcer: noopAnnouncer{}, Meter: noop.Meter{},
+	})
+	b.bundle = setup(t, append(adjust, func(d *parts) { d.timers.Timers, d.adminRoutes.DeadLetters = service, db })...)
+	return b
 }
 
-func TestTimerOperationsComeInBothForms(t *testing.T) {
-	t.Parallel()
-	b, _ := setupTimers(t)
-	for _, body := range []string{`[{"op":"cancel"}]`, `{"operations":[{"op":"cancel"}]}`} {
-		b.want("POST", "/api/v1/timers", body, http.StatusOK, `{"results":[{"op":"cancel"}]}`)
-	}
-	b.want("POST", "/api/v1/timers", `[]`, http.StatusOK, `{"results":[]}`)
+// insert stores n timers, whose keys are the prefix and a number of four digits from 1.
+func (b *timersBundle) insert(queue, prefix string, n int) {
+	b.sql.Exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
+		SELECT $1, $2 || lpad(g::text, 4, '0'), now(), 't', gen_random_uuid(), '' FROM generate_series(1, $3::int) AS g`, queue, prefix, n)
 }
 
 func TestTimersInPathsAreDecodedOnce(t *testing.T) {
 	t.Parallel()
-	b, _ := setupTimers(t)
+	b := setupTimers(t)
 	for path, want := range map[string]string{
 		"q/k":                            "q|k",
 		"q/k/1":                          "q|k/1",
@@ -89,23 +61,22 @@ func TestTimersInPathsAreDecodedOnce(t *testing.T) {
 		"q//k/":                          "q|/k/",
 		"a%2Fb/c":                        "a/b|c",
 		"q/count":                        "q|count",
+		"q/%22%5C":                       `q|"\`,
 		"q/a%20b+c%3Fd":                  "q|a b+c?d",
 		"q/%C3%BC/..%2F%0A":              "q|ü/../\n",
 		"q/" + strings.Repeat("x", 1024): "q|" + strings.Repeat("x", 1024),
 	} {
-		quoted, err := json.Marshal("peek " + want)
-		require.NoError(t, err)
-		b.want("GET", "/api/v1/timers/"+path, "", http.StatusOK, string(quoted))
-		quoted, err = json.Marshal("cancel " + want + "|t/1")
-		require.NoError(t, err)
-		b.want("DELETE", "/api/v1/timers/"+path+"?txn=t%2F1", `{}`, http.StatusOK, string(quoted))
+		queue, key, _ := strings.Cut(want, "|")
+		require.Equal(t, map[string]any{"found": false, "queue": queue, "timerKey": key}, b.members("GET", "/api/v1/timers/"+path, "", http.StatusOK))
+		require.Equal(t, map[string]any{"ok": false, "status": "absent", "queue": queue, "timerKey": key, "txn": "t/1"},
+			b.members("DELETE", "/api/v1/timers/"+path+"?txn=t%2F1", `{}`, http.StatusOK))
 	}
-	b.want("DELETE", "/api/v1/timers/q/k", "", http.StatusOK, `"cancel q|k|"`)
+	require.Nil(t, b.members("DELETE", "/api/v1/timers/q/k", "", http.StatusOK)["txn"])
 }
 
 func TestBadTimerPathsAreRejected(t *testing.T) {
 	t.Parallel()
-	b, _ := setupTimers(t)
+	b := setup(t)
 	for path, reason := range map[string]string{
 		"/q/": "timers_bad_name", "/q/%00": "timers_bad_name", "/q/%FF": "timers_bad_name", "/q/" + strings.Repeat("x", 1025): "timers_bad_name",
 		"/%FF/k": "timers_bad_name", "/a%0Ab/k": "timers_bad_name", "/" + strings.Repeat("q", 256) + "/k": "timers_bad_name",
@@ -133,13 +104,17 @@ func (b *bundle) rejected(method, path, body string, status int, code, reason st
 
 func TestTimersAreListedByPages(t *testing.T) {
 	t.Parallel()
-	b, _ := setupTimers(t)
-	for query, want := range map[string]string{
-		"": "|100", "?mode=list": "|100", "?mode=&limit=": "|100", "?limit=1": "|1", "?limit=0": "|1", "?limit=-7": "|1",
-		"?limit=1000": "|1000", "?limit=1001": "|1000", "?Limit=99999999999999999999&MODE=List": "|1000", "?limit=ten": "|100", "?limit=1e2": "|100",
-		"?after=a%2Fb+c&limit=7&prefix=x": "a/b c|7",
+	b := setupTimers(t)
+	b.insert("q/1", "a/b c", 1001)
+	b.insert("q/1x", "a", 1)
+	for query, want := range map[string]struct{ first, rows int }{
+		"": {1, 100}, "?mode=list": {1, 100}, "?mode=&limit=&after=": {1, 100}, "?limit=1": {1, 1}, "?limit=0": {1, 1}, "?limit=-7": {1, 1},
+		"?limit=1000": {1, 1000}, "?limit=1001": {1, 1000}, "?Limit=99999999999999999999&MODE=List": {1, 1000}, "?limit=ten": {1, 100}, "?limit=1e2": {1, 100},
+		"?after=a%2Fb+c0002&limit=7&prefix=x": {3, 7},
 	} {
-		b.want("GET", "/api/v1/timers/q%2F1"+query, "", http.StatusOK, `"list q/1|`+want+`"`)
+		rows := b.members("GET", "/api/v1/timers/q%2F1"+query, "", http.StatusOK)["rows"].([]any)
+		require.Len(t, rows, want.rows, query)
+		require.Equal(t, fmt.Sprintf("a/b c%04d", want.first), rows[0].(map[string]any)["timerKey"], query)
 	}
 	for query, reason := range map[string]string{
 		"?mode=counts": "timers_read_mode_unknown",
@@ -152,9 +127,11 @@ func TestTimersAreListedByPages(t *testing.T) {
 
 func TestTimersAreCountedByPrefix(t *testing.T) {
 	t.Parallel()
-	b, _ := setupTimers(t)
+	b := setupTimers(t)
+	b.insert("q", "ab", 3)
+	b.insert("q", strings.Repeat("p", 128), 2)
 	b.want("GET", "/api/v1/timers/q?mode=count&prefix=ab", "", http.StatusOK, `{"count":3}`)
-	b.want("GET", "/api/v1/timers/q?mode=count&prefix="+strings.Repeat("p", 128), "", http.StatusOK, `{"count":129}`)
+	b.want("GET", "/api/v1/timers/q?mode=count&prefix="+strings.Repeat("p", 128), "", http.StatusOK, `{"count":2}`)
 	for query, reason := range map[string]string{
 		"":                                    "timers_count_prefix_required",
 		"&prefix=":                            "timers_count_prefix_required",
@@ -171,7 +148,7 @@ func TestTimersAreCountedByPrefix(t *testing.T) {
 
 func TestHeadOnTimersHasNoSideEffects(t *testing.T) {
 	t.Parallel()
-	b, _ := setupTimers(t)
+	b := setupTimers(t)
 	for _, path := range []string{"/api/v1/timers/q", "/api/v1/timers/q/k"} {
 		res, body := b.call("HEAD", path, "")
 		require.Equal(t, http.StatusOK, res.StatusCode)
@@ -186,7 +163,7 @@ func TestHeadOnTimersHasNoSideEffects(t *testing.T) {
 
 func TestBadTimerBodiesUseTheTimerErrorFormat(t *testing.T) {
 	t.Parallel()
-	b, _ := setupTimers(t)
+	b := setup(t)
 	for _, body := range []string{"", "{", "7", "null", `{"operations":7}`, `{}`, "[]x", "\xff"} {
 		b.rejected("POST", "/api/v1/timers", body, http.StatusBadRequest, "timers_bad_request", "timers_bad_body")
 	}
@@ -195,15 +172,12 @@ func TestBadTimerBodiesUseTheTimerErrorFormat(t *testing.T) {
 
 func TestRejectedTimersCarryTheirHeaders(t *testing.T) {
 	t.Parallel()
-	b, fake := setupTimers(t)
-	fake.rejection = &wire.RejectionError{
-		Code: "timers_disabled", Reason: "paused", RetryAfter: 1500 * time.Millisecond, Hint: "DELETE",
-	}
-	header := b.rejected("POST", "/api/v1/timers", "[{}]", http.StatusServiceUnavailable, "timers_disabled", "paused")
-	require.Equal(t, []string{"2", "DELETE"}, []string{header.Get("Retry-After"), header.Get("x-queen-timers-hint")})
-	for _, call := range [][2]string{{"GET", "/q"}, {"GET", "/q/k"}, {"DELETE", "/q/k"}, {"GET", "/q?mode=count&prefix=p"}} {
-		b.rejected(call[0], "/api/v1/timers"+call[1], "", http.StatusServiceUnavailable, "timers_disabled", "paused")
-	}
+	b := setupTimers(t)
+	require.True(t, b.quotas.SetSwitches(t.Context(), store.KVSwitchChange{TimersSchedule: new(false)}))
+	const ops = `[{"op":"cancel","queue":"q","timerKey":"c"},{"op":"schedule","queue":"q","timerKey":"k","delayMs":1,"txn":"t","payload":""}]`
+	header := b.rejected("POST", "/api/v1/timers", ops, http.StatusServiceUnavailable, "timers_disabled", "")
+	require.Equal(t, "5", header.Get("Retry-After"))
+	require.Contains(t, header.Get("x-queen-timers-hint"), "DELETE")
 }
 
 // noopAnnouncer ignores notifications about timers.
@@ -211,54 +185,14 @@ type noopAnnouncer struct{}
 
 func (noopAnnouncer) TimerDue(time.Time, time.Duration) {}
 
-// newTimers returns the real timer service on a database.
-func newTimers(t testing.TB, db *calls.All) *timers.Service {
-	t.Helper()
-	keeper := brokertest.Quotas(limits.QuotaConfig{}, db, logtest.New(t))
-	s := timers.New(timers.Deps{
-		Store: db, Edge: timers.NewEdge(brokertest.Defaults(config.Timers{}), keeper, produce.NewIDs()), Quota: keeper, Announcer: noopAnnouncer{}, Meter: noop.Meter{},
-	})
-	return s
-}
-
-func TestTimersOverHTTP(t *testing.T) {
-	t.Parallel()
-	service := newTimers(t, calls.New(pgtest.New(t)))
-	b := setup(t, func(d *parts) { d.timers.Timers = service })
-	payload := base64.StdEncoding.EncodeToString([]byte(`{"a":1}`))
-	res, body := b.call("POST", "/api/v1/timers", `{"operations":[`+
-		`{"op":"schedule","queue":"q","timerKey":"k/1","delayMs":60000,"txn":"t","payload":"`+payload+`"},`+
-		`{"op":"cancel","queue":"q","timerKey":"none"}]}`)
-	require.Equal(t, http.StatusOK, res.StatusCode, body)
-	require.Regexp(t, `^\{"results":\[\{.*"status": ?"scheduled".*\}, ?\{.*"status": ?"absent".*\}\]\}$`, body)
-	for _, path := range []string{"/api/v1/timers/q/k/1", "/api/v1/timers/q/k%2F1"} {
-		res, body = b.call("GET", path, "")
-		require.Equal(t, http.StatusOK, res.StatusCode)
-		require.Contains(t, body, payload)
-		require.Contains(t, body, `"found": true`)
-	}
-	res, body = b.call("GET", "/api/v1/timers/q", "")
-	require.Equal(t, http.StatusOK, res.StatusCode)
-	require.Contains(t, body, `"timerKey": "k/1"`)
-	require.NotContains(t, body, payload)
-	b.want("GET", "/api/v1/timers/q?mode=count&prefix=k/", "", http.StatusOK, `{"count":1}`)
-	res, body = b.call("DELETE", "/api/v1/timers/q/k%2F1", "")
-	require.Equal(t, http.StatusOK, res.StatusCode)
-	require.JSONEq(t, `{"ok":true,"status":"cancelled","queue":"q","timerKey":"k/1","txn":"t"}`, body)
-	b.want("GET", "/api/v1/timers/q?mode=count&prefix=k/", "", http.StatusOK, `{"count":0}`)
-}
-
 func TestTimersThatCouldNotBeDeliveredAreListed(t *testing.T) {
 	t.Parallel()
-	sweeper := sqltest.New(t)
-	db := calls.New(sweeper.DB)
-	service := newTimers(t, db)
-	b := setup(t, func(d *parts) { d.timers.Timers, d.adminRoutes.DeadLetters = service, db })
+	b := setupTimers(t)
 	for key, payload := range map[string]string{"json": `{"x":1}`, "text": `not JSON`, "nul": `"\u0000"`} {
 		res, body := b.call("POST", "/api/v1/timers", `[{"op":"schedule","queue":"q.task","timerKey":"`+key+`","delayMs":0,"txn":"txn-`+key+`",`+
 			`"partition":"part","payload":"`+base64.StdEncoding.EncodeToString([]byte(payload))+`"}]`)
 		require.Equal(t, http.StatusOK, res.StatusCode, body)
-		sweeper.Exec(`SELECT queen.log_timers_dlq_v1(ARRAY[$1::uuid], '{q.task}', ARRAY[$2], ARRAY[$3::text::jsonb], '{broken}', 0)`,
+		b.sql.Exec(`SELECT queen.log_timers_dlq_v1(ARRAY[$1::uuid], '{q.task}', ARRAY[$2], ARRAY[$3::text::jsonb], '{broken}', 0)`,
 			store.DefaultTenant(), key, string(store.Snapshot([]byte(payload))))
 	}
 
@@ -303,8 +237,7 @@ func FuzzTimersBody(f *testing.F) {
 		f.Add([]byte(`[` + op + `]`))
 		f.Add([]byte(`{"operations":[` + op + `,{"op":"cancel","queue":"q","timerKey":"z"}]}`))
 	}
-	service := newTimers(f, calls.New(pgtest.New(f)))
-	api := setup(f, func(p *parts) { p.timers.Timers, p.Log = service, slog.New(slog.DiscardHandler) }).api
+	api := setupTimers(f, func(p *parts) { p.Log = slog.New(slog.DiscardHandler) }).api
 	f.Fuzz(func(t *testing.T, body []byte) {
 		res := httptest.NewRecorder()
 		api.ServeHTTP(res, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/api/v1/timers", strings.NewReader(string(body))))

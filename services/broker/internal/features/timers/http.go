@@ -9,8 +9,6 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/google/uuid"
-
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
@@ -32,18 +30,9 @@ func Build(c *core.Core, api *httpapi.API) *Service {
 // Routes serves the routes of timers and schedules.
 type Routes struct {
 	*httpapi.API
-	Timers    Timers
+	Timers    *Service
 	Schedules *Schedules
 	Store     Database // for the lists across queues
-}
-
-// Timers stores messages for later delivery. Its errors are *wire.RejectionError.
-type Timers interface {
-	Apply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (json.RawMessage, error)
-	Cancel(ctx context.Context, tenant uuid.UUID, queue, key, txn string) (json.RawMessage, error)
-	Peek(ctx context.Context, tenant uuid.UUID, queue, key string) (json.RawMessage, error)
-	List(ctx context.Context, tenant uuid.UUID, queue, after string, limit int) (json.RawMessage, error)
-	Count(ctx context.Context, tenant uuid.UUID, queue, prefix string) (int64, error)
 }
 
 // Register adds the routes.

@@ -152,35 +152,6 @@ func TestTimerIsScheduledRescheduledAndCancelled(t *testing.T) {
 	require.Equal(t, false, b.peek("q", "k")["found"])
 }
 
-func TestTimersAreListedAndCounted(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	for _, key := range []string{"b", "a/1", "a/2"} {
-		b.apply(schedule(map[string]any{"timerKey": key}))
-	}
-	var page struct {
-		Rows []struct {
-			Key string `json:"timerKey"`
-		} `json:"rows"`
-		Truncated bool    `json:"truncated"`
-		Next      *string `json:"nextAfter"`
-	}
-	doc, err := b.List(t.Context(), tenant, "q", "", 2)
-	require.NoError(t, err)
-	require.NoError(t, json.Unmarshal(doc, &page))
-	require.Equal(t, []any{"a/1", "a/2", true, "a/2"}, []any{page.Rows[0].Key, page.Rows[1].Key, page.Truncated, *page.Next})
-	doc, err = b.List(t.Context(), tenant, "q", "a/2", 2)
-	require.NoError(t, err)
-	page.Rows, page.Next = nil, nil
-	require.NoError(t, json.Unmarshal(doc, &page))
-	require.Len(t, page.Rows, 1)
-	require.False(t, page.Truncated)
-	require.Nil(t, page.Next)
-	n, err := b.Count(t.Context(), tenant, "q", "a/")
-	require.NoError(t, err)
-	require.Equal(t, int64(2), n)
-}
-
 // rejection runs operations and returns the error.
 func (b *bundle) rejection(s *timers.Service, ops string) error {
 	b.t.Helper()
