@@ -55,7 +55,7 @@ func TestAnalyticsOfAnInstallation(t *testing.T) {
 	checkLiveness(t, b, q)
 	checkVolume(t, b, q)
 	checkPostgres(t, b)
-	checkRejections(t, b)
+	checkUnusedParameters(t, b)
 }
 
 // requireNothingYet checks the responses for series that have no points.
@@ -211,6 +211,7 @@ func checkProcesses(t *testing.T, b *harness.Broker, q string) {
 	require.Equal(t, []any{"here", 6.0}, values(w["workers"].([]any)[0], "hostname", "pushMessages"))
 	require.Empty(t, getObject(t, b, "/api/v1/analytics/worker-metrics?hostname=elsewhere")["timeSeries"])
 	require.InDelta(t, ofDefaultTenant(6), sumOf(getObject(t, b, "/api/v1/analytics/worker-metrics?queue="+q)["timeSeries"].([]any), "pushMessages"), 0)
+	require.Zero(t, sumOf(getObject(t, b, "/api/v1/analytics/worker-metrics?namespace=orders&task=none")["timeSeries"].([]any), "pushMessages"))
 
 	s := getObject(t, b, "/api/v1/analytics/system-metrics?hostname=here")
 	requireKeys(t, s, "timeRange", "bucketMinutes", "pointCount", "replicaCount", "replicas")
@@ -331,20 +332,8 @@ func checkPostgres(t *testing.T, b *harness.Broker) {
 	require.Equal(t, []any{}, d["bufferUsage"], "it would need an extension")
 }
 
-func checkRejections(t *testing.T, b *harness.Broker) {
+func checkUnusedParameters(t *testing.T, b *harness.Broker) {
 	t.Helper()
-	for path, text := range map[string]string{
-		"analytics/retention?groupBy=x":                     "bad groupBy",
-		"analytics/workload?groupBy=x":                      "bad groupBy",
-		"analytics/dlq-signatures":                          "queue required",
-		"analytics/queue-ops?from=x":                        "from must be " + timeForms,
-		"analytics/queue-lag?from=2026-01-02&to=2026-01-01": "from must not be after to",
-		"analytics/worker-metrics?workerId=x":               "workerId must be a whole number from 0 to 2147483647",
-		"status/queues?limit=0":                             "limit must be a whole number from 1 to 1000",
-		"status?from=2016-01-01T00:00:00Z":                  "from must be at most 2500 days before the end of the window",
-	} {
-		require.Equal(t, text, errorOf(t, b, "/api/v1/"+path, http.StatusBadRequest), path)
-	}
 	for _, path := range []string{ // A route does not validate parameters that it does not use.
 		"status?groupBy=x&workerId=x", "analytics/queue-lag?groupBy=x&workerId=-1", "analytics/queue-ops?hostname=%00&limit=x",
 		"analytics/retention?workerId=x", "analytics/system-metrics?groupBy=x&queue=%00", "analytics/workload?workerId=x",

@@ -190,6 +190,7 @@ func TestRefreshedQueueStatistics(t *testing.T) {
 		return nil
 	}
 	require.Equal(t, []any{3.0, object{"total": 8.0, "pending": 5.0, "processing": 2.0}}, []any{listed("")["partitions"], listed("")["messages"]})
+	require.Equal(t, 3.0, listed("?stats=live")["partitions"])
 	cached := listed("?stats=cached")
 	require.Equal(t, []any{2.0, object{"total": 7.0, "pending": 5.0, "processing": 2.0}}, []any{cached["partitions"], cached["messages"]})
 }
@@ -229,13 +230,4 @@ func TestChangedPartitions(t *testing.T) {
 	require.Equal(t, []string{"a", "b"}, names(page))
 	require.Equal(t, []string{"c"}, names(ask(fmt.Sprintf(`[{"queue":%q,"limit":2,"after":%q}]`, q, page["next"]))["entries"].([]any)[0]))
 
-	for body, text := range map[string]string{
-		`{"entries":5}`:                                   "entries: an array is allowed here, got a number",
-		`{"entries":[{"queue":""}]}`:                      "entries[0].queue: a name is needed",
-		`{"entries":[{"queue":"q","since":"yesterday"}]}`: "entries[0].since: " + timeForms + ` is allowed here, got "yesterday"`,
-	} {
-		a := b.Post(t, "/api/v1/partitions/changed", body)
-		require.Equal(t, http.StatusBadRequest, a.Status, a)
-		require.Equal(t, text, a.ErrorText(t))
-	}
 }

@@ -24,7 +24,7 @@ import (
 func Build(c *core.Core, api *httpapi.API, sp *spool.Spool) *Scrape {
 	db := Database{c.DB.DB}
 	(&Routes{
-		API: api, Store: db, Queues: db, Analytics: db, Pool: c.DB,
+		API: api, Store: db, Queues: db, Pool: c.DB,
 		Prometheus: c.Telemetry.Handler(c.Logger), Version: buildinfo.Version(), Sink: c.Config.Sink, Tenancy: c.Config.Security.Tenancy(),
 	}).Register()
 	return NewScrape(c.Config.Metrics.MaxQueues, ScrapeDeps{
@@ -37,7 +37,6 @@ type Routes struct {
 	*httpapi.API
 	Store      Database
 	Queues     Queues
-	Analytics  Analytics
 	Pool       Pool
 	Prometheus http.Handler
 	Version    string
@@ -113,7 +112,7 @@ func (a *Routes) getQueue(c *httpapi.Exchange, p *wire.Fields) error {
 	}
 	return c.Lookup("queue lookup", func(ctx context.Context) (json.RawMessage, error) {
 		if !list {
-			return a.Analytics.QueueTotals(ctx, c.Call.Tenant, queue)
+			return a.Store.QueueTotals(ctx, c.Call.Tenant, queue)
 		}
 		return a.Queues.GetQueue(ctx, c.Call.Tenant, queue)
 	})
@@ -130,7 +129,7 @@ func (a *Routes) getPartition(c *httpapi.Exchange) error {
 		return err
 	}
 	return c.Lookup("partition lookup", func(ctx context.Context) (json.RawMessage, error) {
-		return a.Analytics.PartitionDetail(ctx, c.Call.Tenant, queue, partition)
+		return a.Store.PartitionDetail(ctx, c.Call.Tenant, queue, partition)
 	})
 }
 
@@ -140,20 +139,20 @@ func (a *Routes) queueDepth(c *httpapi.Exchange, p *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	group, depth := p.Name("group", "group"), Analytics.QueueDepth
+	group, depth := p.Name("group", "group"), Database.QueueDepth
 	if other := p.Name(wire.KindGroup, wire.KindGroup); group == "" { // the name that all other routes use
 		group = other
 	} else if other != "" && other != group {
 		p.Reject(wire.KindGroup, "contradicts group; send only one of them")
 	}
 	if !p.Bool(includePartitions, true) {
-		depth = Analytics.QueueDepthTotals
+		depth = Database.QueueDepthTotals
 	}
 	if err := p.Err(); err != nil {
 		return err
 	}
 	return c.Lookup("queue depth", func(ctx context.Context) (json.RawMessage, error) {
-		doc, err := depth(a.Analytics, ctx, c.Call.Tenant, queue, group)
+		doc, err := depth(a.Store, ctx, c.Call.Tenant, queue, group)
 		if doc == nil && err == nil {
 			return nil, entry.ErrNoQueue
 		}
@@ -164,21 +163,21 @@ func (a *Routes) queueDepth(c *httpapi.Exchange, p *wire.Fields) error {
 // overview handles GET /api/v1/resources/overview.
 func (a *Routes) overview(c *httpapi.Exchange) error {
 	return c.Procedure("overview", func(ctx context.Context) (json.RawMessage, error) {
-		return a.Analytics.Overview(ctx, c.Call.Scope(), a.Tenancy)
+		return a.Store.Overview(ctx, c.Call.Scope(), a.Tenancy)
 	})
 }
 
 // namespaces handles GET /api/v1/resources/namespaces.
 func (a *Routes) namespaces(c *httpapi.Exchange) error {
 	return c.Procedure("namespace list", func(ctx context.Context) (json.RawMessage, error) {
-		return a.Analytics.Namespaces(ctx, c.Call.Scope())
+		return a.Store.Namespaces(ctx, c.Call.Scope())
 	})
 }
 
 // tasks handles GET /api/v1/resources/tasks.
 func (a *Routes) tasks(c *httpapi.Exchange) error {
 	return c.Procedure("task list", func(ctx context.Context) (json.RawMessage, error) {
-		return a.Analytics.Tasks(ctx, c.Call.Scope())
+		return a.Store.Tasks(ctx, c.Call.Scope())
 	})
 }
 
@@ -193,7 +192,7 @@ func (a *Routes) partitionsChanged(c *httpapi.Exchange) error {
 	}
 	return c.Repeating(func() error {
 		return c.Procedure("partition list", func(ctx context.Context) (json.RawMessage, error) {
-			return a.Analytics.PartitionsChanged(ctx, c.Call.Tenant, entries, a.Sink.SafeFloor)
+			return a.Store.PartitionsChanged(ctx, c.Call.Tenant, entries, a.Sink.SafeFloor)
 		})
 	})
 }
@@ -213,7 +212,7 @@ func (a *Routes) queuePage(c *httpapi.Exchange, p *wire.Fields) error {
 		return err
 	}
 	return c.Procedure("queue list", func(ctx context.Context) (json.RawMessage, error) {
-		return a.Analytics.QueuePage(ctx, c.Call.Scope(), f, page)
+		return a.Store.QueuePage(ctx, c.Call.Scope(), f, page)
 	})
 }
 
@@ -224,7 +223,7 @@ func (a *Routes) retentionPage(c *httpapi.Exchange, p *wire.Fields) error {
 		return err
 	}
 	return c.Procedure("retention list", func(ctx context.Context) (json.RawMessage, error) {
-		return a.Analytics.RetentionPage(ctx, c.Call.Scope(), queue, contains, page, retentionPartitionsMax)
+		return a.Store.RetentionPage(ctx, c.Call.Scope(), queue, contains, page, retentionPartitionsMax)
 	})
 }
 

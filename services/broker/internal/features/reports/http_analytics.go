@@ -8,64 +8,25 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/internal/sqlcall"
-	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
-// Analytics reads statistics, both current values and time series.
-type Analytics interface {
-	QueueDetail(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
-	// QueueDepth returns nil for an unknown queue.
-	QueueDepth(ctx context.Context, tenant uuid.UUID, queue, group string) (json.RawMessage, error)
-	// The next three leave the list of partitions out of Queues.GetQueue, QueueDetail and QueueDepth.
-	QueueTotals(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
-	QueueDetailTotals(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
-	QueueDepthTotals(ctx context.Context, tenant uuid.UUID, queue, group string) (json.RawMessage, error)
-	QueuePage(ctx context.Context, scope sqlcall.Scope, f QueueFilter, p store.SortedPage) (json.RawMessage, error)
-	PartitionDetail(ctx context.Context, tenant uuid.UUID, queue, partition string) (json.RawMessage, error)
-	RetentionPage(ctx context.Context, scope sqlcall.Scope, queue, contains string, p store.SortedPage, partitions int) (json.RawMessage, error)
-	Overview(ctx context.Context, scope sqlcall.Scope, tenancy bool) (json.RawMessage, error)
-	Namespaces(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error)
-	Tasks(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error)
-	PartitionsChanged(ctx context.Context, tenant uuid.UUID, entries []ChangedEntry, floor time.Duration) (json.RawMessage, error)
-
-	Status(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
-	StatusQueues(ctx context.Context, f StatusFilter) (json.RawMessage, error)
-	Analytics(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
-	RefreshStatsNow(ctx context.Context) (json.RawMessage, error)
-
-	BacklogSeries(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
-	QueueLag(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
-	QueueOps(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
-	QueueParkedReplicas(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
-	RetentionTimeseries(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
-	SystemMetrics(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
-	WorkerMetrics(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
-	Workload(ctx context.Context, f TimeseriesFilter) (json.RawMessage, error)
-	DLQSignatures(ctx context.Context, f SignatureFilter) (json.RawMessage, error)
-	PartitionLiveness(ctx context.Context, f LivenessFilter) (json.RawMessage, error)
-	PostgresStats(ctx context.Context) (json.RawMessage, error)
-}
-
 func (a *Routes) addAnalyticsRoutes() {
-	a.AddRead("/api/v1/status", entry.ReadStatistics, a.series("status", Analytics.Status, byQueue, byLabels))
+	a.AddRead("/api/v1/status", entry.ReadStatistics, a.series("status", Database.Status, byQueue, byLabels))
 	a.ReadWith("/api/v1/status/queues", entry.Read, labelNames("from", "to", "limit", "offset"), a.statusQueues).Finding(httpapi.Listed)
 	a.ReadWith("/api/v1/status/queues/:queue", entry.Read, wire.NewNames(includePartitions), a.statusQueue)
 	a.ReadWith("/api/v1/status/analytics", entry.Read, labelNames("from", "to", "interval"), a.messageVolume).Finding(httpapi.Listed)
 	a.Handle(http.MethodPost, "/api/v1/stats/refresh", entry.RefreshStatistics, a.refreshStats)
 	a.ReadWith("/api/v1/analytics/backlog", entry.Read, wire.NewNames("queue", "from", "to"), a.backlogSeries).Finding(httpapi.Named)
-	a.AddRead("/api/v1/analytics/queue-lag", entry.Read, a.series("queue lag", Analytics.QueueLag, byQueue)).Finding(httpapi.Listed)
-	a.AddRead("/api/v1/analytics/queue-ops", entry.Read, a.series("queue ops", Analytics.QueueOps, byQueue)).Finding(httpapi.Listed)
-	a.AddRead("/api/v1/analytics/queue-parked-replicas", entry.Read, a.series("parked replicas", Analytics.QueueParkedReplicas, byQueue)).Finding(httpapi.Listed)
-	a.AddRead("/api/v1/analytics/retention", entry.Read, a.series("retention analytics", Analytics.RetentionTimeseries, byQueue, grouped)).Finding(httpapi.Listed)
-	a.AddRead("/api/v1/analytics/system-metrics", entry.ReadStatistics, a.series("system metrics", Analytics.SystemMetrics, byProcess))
-	a.AddRead("/api/v1/analytics/worker-metrics", entry.ReadStatistics, a.series("worker metrics", Analytics.WorkerMetrics, byQueue, byLabels, byProcess))
-	a.AddRead("/api/v1/analytics/workload", entry.Read, a.series("workload", Analytics.Workload, byQueue, byLabels, grouped)).Finding(httpapi.Listed)
+	a.AddRead("/api/v1/analytics/queue-lag", entry.Read, a.series("queue lag", Database.QueueLag, byQueue)).Finding(httpapi.Listed)
+	a.AddRead("/api/v1/analytics/queue-ops", entry.Read, a.series("queue ops", Database.QueueOps, byQueue)).Finding(httpapi.Listed)
+	a.AddRead("/api/v1/analytics/queue-parked-replicas", entry.Read, a.series("parked replicas", Database.QueueParkedReplicas, byQueue)).Finding(httpapi.Listed)
+	a.AddRead("/api/v1/analytics/retention", entry.Read, a.series("retention analytics", Database.RetentionTimeseries, byQueue, grouped)).Finding(httpapi.Listed)
+	a.AddRead("/api/v1/analytics/system-metrics", entry.ReadStatistics, a.series("system metrics", Database.SystemMetrics, byProcess))
+	a.AddRead("/api/v1/analytics/worker-metrics", entry.ReadStatistics, a.series("worker metrics", Database.WorkerMetrics, byQueue, byLabels, byProcess))
+	a.AddRead("/api/v1/analytics/workload", entry.Read, a.series("workload", Database.Workload, byQueue, byLabels, grouped)).Finding(httpapi.Listed)
 	a.ReadWith("/api/v1/analytics/dlq-signatures", entry.Read, wire.NewNames("queue", "limit"), a.dlqSignatures).Finding(httpapi.Named)
 	a.ReadWith("/api/v1/analytics/partition-liveness", entry.Read, labelNames("limit"), a.partitionLiveness).Finding(httpapi.Listed)
 	a.Read("/api/v1/analytics/postgres-stats", entry.ReadStatistics, a.postgresStats)
@@ -90,7 +51,7 @@ type seriesFilter struct {
 
 // series returns the handler for a time series that takes a window and the given filters.
 func (a *Routes) series(
-	verb string, read func(r Analytics, ctx context.Context, f TimeseriesFilter) (json.RawMessage, error), filters ...seriesFilter,
+	verb string, read func(d Database, ctx context.Context, f TimeseriesFilter) (json.RawMessage, error), filters ...seriesFilter,
 ) httpapi.Handler {
 	names := []string{"from", "to"}
 	for _, filter := range filters {
@@ -106,7 +67,7 @@ func (a *Routes) series(
 			return err
 		}
 		f.Scope = c.Call.Scope()
-		return c.Procedure(verb, func(ctx context.Context) (json.RawMessage, error) { return read(a.Analytics, ctx, f) })
+		return c.Procedure(verb, func(ctx context.Context) (json.RawMessage, error) { return read(a.Store, ctx, f) })
 	})
 }
 
@@ -163,7 +124,7 @@ func (a *Routes) statusQueues(c *httpapi.Exchange, p *wire.Fields) error {
 		return err
 	}
 	f.Scope = c.Call.Scope()
-	return c.Procedure("queue status", func(ctx context.Context) (json.RawMessage, error) { return a.Analytics.StatusQueues(ctx, f) })
+	return c.Procedure("queue status", func(ctx context.Context) (json.RawMessage, error) { return a.Store.StatusQueues(ctx, f) })
 }
 
 const statusQueuesDefault = 100
@@ -175,15 +136,15 @@ func (a *Routes) statusQueue(c *httpapi.Exchange, p *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	detail := Analytics.QueueDetail
+	detail := Database.QueueDetail
 	if !p.Bool(includePartitions, true) {
-		detail = Analytics.QueueDetailTotals
+		detail = Database.QueueDetailTotals
 	}
 	if err := p.Err(); err != nil {
 		return err
 	}
 	return c.Lookup("queue status", func(ctx context.Context) (json.RawMessage, error) {
-		return detail(a.Analytics, ctx, c.Call.Tenant, queue)
+		return detail(a.Store, ctx, c.Call.Tenant, queue)
 	})
 }
 
@@ -207,7 +168,7 @@ func (a *Routes) messageVolume(c *httpapi.Exchange, p *wire.Fields) error {
 		return err
 	}
 	f.Scope = c.Call.Scope()
-	return c.Procedure("analytics", func(ctx context.Context) (json.RawMessage, error) { return a.Analytics.Analytics(ctx, f) })
+	return c.Procedure("analytics", func(ctx context.Context) (json.RawMessage, error) { return a.Store.Analytics(ctx, f) })
 }
 
 // backlogSeries handles GET /api/v1/analytics/backlog.
@@ -220,12 +181,12 @@ func (a *Routes) backlogSeries(c *httpapi.Exchange, p *wire.Fields) error {
 	if err := cmp.Or(p.Err(), c.Call.CheckQueues(f.Queue)); err != nil {
 		return err
 	}
-	return c.Lookup("backlog", func(ctx context.Context) (json.RawMessage, error) { return a.Analytics.BacklogSeries(ctx, f) })
+	return c.Lookup("backlog", func(ctx context.Context) (json.RawMessage, error) { return a.Store.BacklogSeries(ctx, f) })
 }
 
 // refreshStats handles POST /api/v1/stats/refresh. It ignores the body.
 func (a *Routes) refreshStats(c *httpapi.Exchange) error {
-	return c.Procedure("stats refresh", a.Analytics.RefreshStatsNow)
+	return c.Procedure("stats refresh", a.Store.RefreshStatsNow)
 }
 
 // Defaults and maximums of the parameter limit on the next two routes.
@@ -247,7 +208,7 @@ func (a *Routes) dlqSignatures(c *httpapi.Exchange, p *wire.Fields) error {
 	}
 	f.Scope = c.Call.Scope()
 	return c.Procedure("dead letter signatures", func(ctx context.Context) (json.RawMessage, error) {
-		return a.Analytics.DLQSignatures(ctx, f)
+		return a.Store.DLQSignatures(ctx, f)
 	})
 }
 
@@ -270,11 +231,11 @@ func (a *Routes) partitionLiveness(c *httpapi.Exchange, p *wire.Fields) error {
 	}
 	f.Scope = c.Call.Scope()
 	return c.Procedure("partition liveness", func(ctx context.Context) (json.RawMessage, error) {
-		return a.Analytics.PartitionLiveness(ctx, f)
+		return a.Store.PartitionLiveness(ctx, f)
 	})
 }
 
 // postgresStats handles GET /api/v1/analytics/postgres-stats.
 func (a *Routes) postgresStats(c *httpapi.Exchange) error {
-	return c.Procedure("postgres stats", a.Analytics.PostgresStats)
+	return c.Procedure("postgres stats", a.Store.PostgresStats)
 }
