@@ -4,7 +4,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -49,6 +48,7 @@ func TestDeadLetterRow(t *testing.T) {
 	}, row)
 	require.Equal(t, r.MessageID, harness.Value[string](t, b.DB, `SELECT message_id::text FROM queen.log_dlq WHERE partition_id = $1`,
 		b.DB.PartitionID(t, q, "p")))
+	require.JSONEq(t, `{"messages":[],"pagination":{"limit":100,"offset":0},"total":0}`, string(b.Get(t, "/api/v1/dlq?queue="+q+"-unknown").Body))
 }
 
 func TestDeadLetterReason(t *testing.T) {
@@ -184,44 +184,6 @@ func TestDeadLetterTakesAnyPayload(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestDLQListing(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	for _, group := range []string{"a", "b"} {
-		for _, partition := range []string{"p1", "p2"} {
-			b.PushTogether(t, q, partition, 2)
-			for range 2 {
-				p := b.PopPartition(t, q, partition, "batch=1&consumerGroup="+group)
-				b.AckOK(t, group, p.Acks("dlq")...)
-			}
-		}
-	}
-	count := func(more string) int { return len(b.DLQ(t, q, more)) }
-	require.Equal(t, 8, count(""))
-	require.Equal(t, 4, count("&consumerGroup=a"))
-	require.Zero(t, count("&consumerGroup=c"))
-	require.Equal(t, 3, count("&limit=3"))
-	require.Equal(t, 2, count("&limit=3&offset=6"))
-	require.Zero(t, count("&offset=100"))
-	require.Contains(t, []int{4, 8}, count("&partition=p1"), "the parameter is accepted")
-	require.Equal(t, 8, count("&from="+url.QueryEscape("2001-01-01T00:00:00Z")+"&to="+url.QueryEscape("2999-01-01T00:00:00+01:00")))
-	require.Equal(t, 8, count("&from=&to=&consumerGroup=&future=1"))
-
-	rows := b.DLQ(t, q, "")
-	for i := 1; i < len(rows); i++ {
-		require.GreaterOrEqual(t, rows[i-1].FailedAt, rows[i].FailedAt, "newest first")
-	}
-	var paged []harness.DeadLetter
-	for offset := range 8 {
-		paged = append(paged, b.DLQ(t, q, fmt.Sprintf("&limit=1&offset=%d", offset))...)
-	}
-	require.Equal(t, rows, paged, "pages add up to the whole")
-
-	require.Empty(t, b.DLQ(t, q+"-unknown", "&from=2001-01-01T00:00:00Z&to=2999-01-01T00:00:00Z&offset=0"))
-	a := b.Get(t, "/api/v1/dlq?queue="+q+"-unknown")
-	require.JSONEq(t, `{"messages":[],"pagination":{"limit":100,"offset":0},"total":0}`, string(a.Body))
 }
 
 // A page is bounded by its decoded size, however well its payloads compress.

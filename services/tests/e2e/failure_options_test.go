@@ -67,6 +67,7 @@ func TestFailureOptionsRejectBadValues(t *testing.T) {
 	}{
 		"retryBackoff":     {"a number from 1 to", []string{`1`, `"1.5"`, `2147483647`}, []string{`0.99`, `-2`, `2147483648`, `1e999`, `"NaN"`, `"null"`, `""`, `true`, `[2]`}},
 		"retryMaxDelay":    {"from 0 to", []string{`0`}, []string{`-1`, `1.5`, `"5s"`}},
+		"retryLimit":       {"2147483647", []string{`2147483647`}, []string{`99999999999999`}},
 		"maxDeliveries":    {"from 0 to", []string{`0`, `"3"`}, []string{`-1`, `2147483648`}},
 		"onExhausted":      {"dlq, halt", []string{`"HALT"`, `"dlq"`, `null`}, []string{`"drop"`, `""`, `1`, `{}`}},
 		"retryDelayActive": {"true or false", []string{`"true"`}, []string{`"on"`}},

@@ -153,23 +153,6 @@ func TestPopMaintenance(t *testing.T) {
 	require.Equal(t, http.StatusBadRequest, b.Get(t, "/api/v1/pop").Status)
 }
 
-func TestModesNeedABoolean(t *testing.T) {
-	t.Parallel()
-	b, _ := shared(t)
-	for _, path := range []string{maintenancePath, popMaintenancePath} {
-		for _, body := range []string{`{}`, `{"enabled":null}`, `{"enabled":"on"}`, `{"enabled":1}`, `{"enabled":{}}`} {
-			a := b.Post(t, path, body)
-			require.Equal(t, http.StatusBadRequest, a.Status, a)
-			require.JSONEq(t, `{"error":"enabled (boolean) is required"}`, string(a.Body))
-		}
-		for _, body := range []string{``, `{`, `[]`, `{"enabled":true`} {
-			a := b.Post(t, path, body)
-			require.Equal(t, http.StatusBadRequest, a.Status, a)
-			require.Regexp(t, "is empty|EOF|an object is allowed", a.ErrorText(t))
-		}
-	}
-}
-
 // A broker reloads its cached queue settings periodically, even without a hint.
 func TestQueueSettingsAreReloadedWithoutAHint(t *testing.T) {
 	t.Parallel()
@@ -236,7 +219,8 @@ func TestModesWithoutTheDatabase(t *testing.T) {
 		a := b.Post(t, path, change)
 		require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
 		require.NotEmpty(t, a.Header.Get("Retry-After"))
-		require.Equal(t, "switch_not_stored", a.Object(t)["code"])
+		require.JSONEq(t, `{"error":"the database did not confirm the change","code":"switch_not_stored",`+
+			`"detail":"every broker keeps to the stored state; repeat the request when the database is back"}`, string(a.Body))
 	}
 	require.Equal(t, true, b.Get(t, "/api/v1/system/kv-timers").Object(t)["kvEnabled"])
 	require.Equal(t, true, b.Get(t, "/api/v1/system/ephemeral").Object(t)["ephemeralEnabled"])

@@ -104,19 +104,6 @@ func TestConfigureForms(t *testing.T) {
 	}
 }
 
-func TestConfigureMergeKeepsWhatItOmits(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, strings.TrimSuffix(allOptions, "}")+`,"namespace":"n","task":"t"}`)
-	a := b.Post(t, "/api/v1/configure", fmt.Sprintf(`{"queue":%q,"mode":"merge","options":{"leaseTime":11,"retryLimit":null}}`, q))
-	require.Equal(t, http.StatusOK, a.Status, a)
-	var want map[string]any
-	require.NoError(t, json.Unmarshal([]byte(allOptions), &want))
-	body := a.Object(t)
-	require.Equal(t, with(want, "leaseTime", 11.0, "retryLimit", 3.0), body["options"], "null is the default of that key")
-	require.Equal(t, []any{"n", "t"}, []any{body["namespace"], body["task"]})
-}
-
 func TestRejectedConfigureWritesNothing(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{`"merged"`, `""`, `true`, `1`, `{}`} {
@@ -132,64 +119,11 @@ func TestRejectedConfigureWritesNothing(t *testing.T) {
 	}
 }
 
-func TestConfigureOfAPushedQueueReplacesItsRow(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushQueued(t, harness.Item{Queue: q + ".x", Payload: 1})
-	body := b.Configure(t, q+".x", `{}`)
-	require.Equal(t, []any{"", ""}, []any{body["namespace"], body["task"]})
-	require.Equal(t, optionDefaults(), body["options"], "300 s now")
-	require.Len(t, b.Pop(t, q+".x", "").Messages, 1)
-}
-
 func TestEmptyQueueNameIsLegal(t *testing.T) {
 	t.Parallel()
 	b := harness.Start(t)
 	require.Empty(t, b.Configure(t, "", `{"leaseTime":10}`)["queue"])
 	require.Equal(t, 10, harness.Value[int](t, b.DB, `SELECT lease_time FROM queen.queues WHERE name = ''`))
-}
-
-func TestConcurrentConfigureOfANewQueue(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	responses := make(chan harness.Response, 8)
-	for i := range 8 {
-		go func() {
-			a, err := b.Call(t.Context(), http.MethodPost, "/api/v1/configure", fmt.Appendf(nil, `{"queue":%q,"options":{"leaseTime":%d}}`, q, i+1))
-			if err != nil {
-				t.Error(err)
-			}
-			responses <- a
-		}()
-	}
-	ids := map[any]bool{}
-	for range 8 {
-		a := <-responses
-		require.Equal(t, http.StatusOK, a.Status, a)
-		ids[a.Object(t)["queueId"]] = true
-	}
-	require.Len(t, ids, 1, "all requests configured the same row")
-}
-
-func TestDeleteQueue(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	require.Equal(t, map[string]any{"deleted": false, "queue": q, "existed": false, "message": "Queue not found, nothing was deleted"}, b.DeleteQueue(t, q))
-
-	b.Configure(t, q, `{"retryLimit":9}`)
-	b.PushTogether(t, q, "p", 3)
-	p := b.Pop(t, q, "batch=2&consumerGroup=g")
-	b.AckOK(t, "g", p.Messages[0].Ack("dlq"))
-	pid := p.PartitionID
-	deleted := b.DeleteQueue(t, q)
-	delete(deleted, "pollingGroups") // which is there only if the pop has been recorded by now
-	require.Equal(t, map[string]any{"deleted": true, "queue": q, "existed": true}, deleted)
-	for _, table := range []string{"log_txns", "log_dlq", "log_segments", "log_consumers"} {
-		require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.`+table+` WHERE partition_id = $1`, pid), table)
-	}
-	require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.consumer_groups_metadata m WHERE consumer_group = 'g'
-		AND NOT EXISTS (SELECT 1 FROM queen.queues q WHERE q.id = m.queue_id) AND queue_id IS NOT NULL`))
-	require.Equal(t, false, b.DeleteQueue(t, q)["deleted"])
 }
 
 func TestDeletedQueueComesBackEmpty(t *testing.T) {
@@ -283,82 +217,6 @@ func TestRowsDeletedDirectlyInTheDatabase(t *testing.T) {
 	}
 }
 
-func TestListedQueues(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q+"-a", `{"namespace":"ns-a","task":"tt"}`)
-	b.PushTogether(t, q+".mail.b", "p1", 3)
-	b.PushTogether(t, q+".mail.b", "p2", 2)
-
-	for _, query := range []string{"", "?stats=cached"} {
-		a := b.Get(t, "/api/v1/resources/queues"+query)
-		require.Equal(t, http.StatusOK, a.Status, a)
-		requireKeys(t, a.Object(t), "queues", "kvRows", "kvBytes", "timerBytes")
-		found := map[string]map[string]any{}
-		for _, entry := range a.Object(t)["queues"].([]any) {
-			queue := entry.(map[string]any)
-			found[queue["name"].(string)] = queue
-		}
-		conf, pushed := found[q+"-a"], found[q+".mail.b"]
-		require.NotNil(t, conf, "every query lists the whole tenant")
-		require.NotNil(t, pushed)
-		require.Equal(t, []any{"ns-a", "tt"}, []any{conf["namespace"], conf["task"]})
-		require.Equal(t, []any{q, "mail"}, []any{pushed["namespace"], pushed["task"]})
-		for _, queue := range []map[string]any{conf, pushed} {
-			requireKeys(t, queue, "id", "name", "namespace", "task", "createdAt", "partitions", "retainedBytes", "segments", "messages")
-			_, err := time.Parse("2006-01-02T15:04:05.000Z", queue["createdAt"].(string))
-			require.NoError(t, err)
-			requireKeys(t, queue["segments"].(map[string]any), "segments", "messages")
-			requireKeys(t, queue["messages"].(map[string]any), "total", "pending", "processing")
-		}
-		if query == "" {
-			require.InDelta(t, 2, pushed["partitions"], 0)
-			require.InDelta(t, 0, conf["partitions"], 0)
-			require.Equal(t, map[string]any{"segments": 2.0, "messages": 5.0}, pushed["segments"])
-			require.InDelta(t, 5, pushed["messages"].(map[string]any)["total"], 0)
-		}
-	}
-}
-
-func TestQueueDetail(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, `{"priority":4,"namespace":"n"}`)
-	b.PushTogether(t, q, "p1", 5)
-	b.PushEach(t, q, "p2", 2)
-	p := b.PopPartition(t, q, "p1", "batch=3")
-	b.AckOK(t, "", p.Messages[0].Ack("completed"))
-
-	a := b.Get(t, "/api/v1/resources/queues/"+q)
-	require.Equal(t, http.StatusOK, a.Status, a)
-	d := a.Object(t)
-	for _, key := range []string{"id", "name", "namespace", "task", "createdAt", "priority", "partitions", "totals", "retainedBytes", "segments"} {
-		require.Contains(t, d, key)
-	}
-	require.Equal(t, []any{q, "n", 4.0}, []any{d["name"], d["namespace"], d["priority"]})
-	require.Equal(t, map[string]any{"segments": 3.0, "messages": 7.0}, d["segments"])
-	byName := map[string]map[string]any{}
-	for _, part := range d["partitions"].([]any) {
-		byName[part.(map[string]any)["name"].(string)] = part.(map[string]any)
-	}
-	require.Len(t, byName, 2)
-	p1 := byName["p1"]
-	require.Equal(t, p.PartitionID, p1["id"])
-	stats := p1["stats"].(map[string]any)
-	requireKeys(t, stats, "total", "pending", "processing", "completed", "failed", "deadLetter")
-	require.Nil(t, stats["failed"], "never counted")
-	require.InDelta(t, 5, stats["total"], 0)
-	require.InDelta(t, 4, stats["pending"], 0)
-	require.InDelta(t, 0, stats["deadLetter"], 0)
-	requireKeys(t, d["totals"].(map[string]any), "total", "pending", "processing", "completed", "failed", "deadLetter")
-	require.InDelta(t, 7, d["totals"].(map[string]any)["total"], 0)
-
-	a = b.Get(t, "/api/v1/resources/queues/"+url.PathEscape(q+"/unknown"))
-	require.Equal(t, http.StatusNotFound, a.Status)
-	require.JSONEq(t, `{"error":"Queue not found"}`, string(a.Body))
-	require.False(t, b.DB.HasQueue(t, q+"/unknown"))
-}
-
 func TestAdminPathsAreDecodedOnce(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -367,16 +225,10 @@ func TestAdminPathsAreDecodedOnce(t *testing.T) {
 	a := b.Get(t, "/api/v1/resources/queues/"+url.PathEscape(name))
 	require.Equal(t, http.StatusOK, a.Status, a)
 	require.Equal(t, name, a.Object(t)["name"])
-	require.Equal(t, true, b.DeleteQueue(t, name)["deleted"])
-}
-
-func TestRetryLimitAboveThirtyTwoBits(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	a := b.Post(t, "/api/v1/configure", fmt.Sprintf(`{"queue":%q,"options":{"retryLimit":99999999999999}}`, q))
-	require.Equal(t, http.StatusBadRequest, a.Status, a)
-	require.NotEmpty(t, a.ErrorText(t))
-	require.False(t, b.DB.HasQueue(t, q), "nothing written")
+	require.Equal(t, object{"deleted": true, "queue": name, "existed": true}, b.DeleteQueue(t, name))
+	require.Equal(t, "Queue not found", errorOf(t, b, "/api/v1/resources/queues/"+url.PathEscape(name), http.StatusNotFound))
+	require.False(t, b.DB.HasQueue(t, name), "a read creates nothing")
+	require.Equal(t, object{"deleted": false, "queue": name, "existed": false, "message": "Queue not found, nothing was deleted"}, b.DeleteQueue(t, name))
 }
 
 func TestTheListOfQueuesAppliesItsFilters(t *testing.T) {

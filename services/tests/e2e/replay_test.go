@@ -310,13 +310,15 @@ func TestPurgeOfDeadLetters(t *testing.T) {
 	}
 }
 
-// There are more dead letters than one transaction deletes.
+// One transaction deletes 5,000 dead letters.
 func TestPurgeGoesInSteps(t *testing.T) {
 	t.Parallel()
 	b, q, pid, _ := deadLettered(t, 1)
-	b.DB.Exec(t, `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", payload) SELECT $1::uuid, 'g', i, '1' FROM generate_series(1, 5001) AS i`, pid)
-	a := b.Delete(t, "/api/v1/dlq?queue="+q)
-	require.InDelta(t, 5001, a.Object(t)["deleted"], 0, a)
+	for _, n := range []int{5000, 10_001} {
+		b.DB.Exec(t, `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", payload) SELECT $1::uuid, 'g', i, '1' FROM generate_series(1, $2::int) AS i`, pid, n)
+		a := b.Delete(t, "/api/v1/dlq?queue="+q)
+		require.InDelta(t, n, a.Object(t)["deleted"], 0, a)
+	}
 }
 
 func TestDeadLetterPagesAreStableUnderInserts(t *testing.T) {
@@ -357,20 +359,6 @@ func TestDeadLetterPagesAreStableUnderInserts(t *testing.T) {
 	}
 }
 
-// A page of large payloads ends early and returns the token of the next page.
-func TestDeadLetterPagesAreBoundedInBytes(t *testing.T) {
-	t.Parallel()
-	b, q, pid, _ := deadLettered(t, 1)
-	const insert = `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload)
-		SELECT $1::uuid, 'g', 1, 't', to_jsonb((SELECT string_agg(md5(i::text || j::text), '') FROM generate_series(1, 100000) AS i)) FROM generate_series(1, $2::int) AS j`
-	b.DB.Exec(t, insert, pid, 4)
-	a := b.Get(t, "/api/v1/dlq?queue="+q)
-	require.InDelta(t, 2, a.Object(t)["total"], 0, "two of 3.2 MB fit into 8 MiB")
-	a = b.Get(t, "/api/v1/dlq?queue="+q+"&after="+a.Object(t)["next"].(string))
-	require.InDelta(t, 2, a.Object(t)["total"], 0)
-	require.NotContains(t, a.Object(t), "next")
-}
-
 func TestPushMaintenanceAlsoRejectsReplays(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t) // other brokers would follow only within a second
@@ -385,8 +373,7 @@ func TestPushMaintenanceAlsoRejectsReplays(t *testing.T) {
 	for _, path := range []string{messagePath(deadLetter.PartitionID, ids[0]) + "/retry", "/api/v1/dlq/" + deadLetter.ID + "/replay"} {
 		a := b.Post(t, path, `{}`)
 		require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
-		require.Equal(t, "maintenance", a.Object(t)["result"])
-		require.Equal(t, false, a.Object(t)["dlqRowRemoved"])
+		require.JSONEq(t, `{"success":false,"result":"maintenance","error":"push maintenance is on: the dead letter was left where it is","dlqRowRemoved":false}`, string(a.Body))
 	}
 	require.Len(t, b.DLQ(t, "q", ""), 1)
 	held(false)

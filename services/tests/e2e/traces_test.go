@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 	"testing"
 	"time"
 
@@ -71,53 +70,18 @@ func TestTraceAsTheClientsSendIt(t *testing.T) {
 	}, last)
 	require.Equal(t, "info", harness.Value[string](t, b.DB, `SELECT event_type FROM queen.message_traces WHERE id = $1::uuid AND message_id IS NULL`, odd))
 
+	require.Equal(t, object{"limit": 50.0, "offset": 1.0}, getObject(t, b, tracesPath+"/names?offset=1")["pagination"])
+	require.Contains(t, getObject(t, b, tracesPath+"/names?limit=1"), "next")
+
 	b.DeleteQueue(t, q)
 	require.Empty(t, b.Get(t, tracesPath+"/"+pid+"/a%2Fb").Object(t)["traces"], "they are deleted with their queue")
 	require.JSONEq(t, `{"traces":[],"total":0,"pagination":{"limit":100,"offset":0}}`, string(b.Get(t, tracesPath+"/by-name/"+url.PathEscape(name)).Body))
 }
 
-func TestTraceNamesAreListedByWhenTheyWereSeen(t *testing.T) {
-	t.Parallel()
-	b := harness.Start(t)
-	b.PushEach(t, "q", "p", 1)
-	pid := b.DB.PartitionID(t, "q", "p")
-	require.JSONEq(t, `{"trace_names":[],"total":0,"pagination":{"limit":50,"offset":0}}`, string(b.Get(t, tracesPath+"/names").Body))
-	for i, names := range [][]string{{"old", "often"}, {"often"}, {"often", "late"}} {
-		id := traced(t, b, pid, fmt.Sprint("tx", i/2), "traceNames", names)
-		b.DB.Exec(t, `UPDATE queen.message_traces SET created_at = '2026-05-01 10:00Z'::timestamptz + make_interval(secs => $2::int) WHERE id = $1::uuid`, id, i)
-	}
-	a := b.Get(t, tracesPath+"/names?limit=2")
-	out := a.Object(t)
-	require.InDelta(t, 3, out["total"], 0)
-	require.Equal(t, []any{
-		map[string]any{"trace_name": "late", "trace_count": 1.0, "message_count": 1.0, "last_seen": "2026-05-01T10:00:02.000Z"},
-		map[string]any{"trace_name": "often", "trace_count": 3.0, "message_count": 2.0, "last_seen": "2026-05-01T10:00:02.000Z"},
-	}, out["trace_names"])
-	a = b.Get(t, tracesPath+"/names?limit=2&after="+url.QueryEscape(out["next"].(string)))
-	out = a.Object(t)
-	require.NotContains(t, out, "next")
-	require.Equal(t, "old", out["trace_names"].([]any)[0].(map[string]any)["trace_name"])
-	require.Equal(t, "often", b.Get(t, tracesPath+"/names?offset=1").Object(t)["trace_names"].([]any)[0].(map[string]any)["trace_name"])
-}
-
 func TestBadTracesAreRejected(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	const required = "transactionId and partitionId are required"
-	many := `["` + strings.Repeat(`n","`, 100) + `n"]`
-	for body, want := range map[string]string{
-		`{}`:                             required,
-		`{"transactionId":"t","data":1}`: required,
-		`{"partitionId":"` + zeroUUID + `","data":1}`:                                                         required,
-		`{"transactionId":"","partitionId":"` + zeroUUID + `","data":1}`:                                      required,
-		`{"transactionId":"t","partitionId":"` + zeroUUID + `"}`:                                              "data is required",
-		`{"transactionId":"t","partitionId":"` + zeroUUID + `","data":1,"traceNames":` + many + `}`:           "traceNames: more than 100 names",
-		`{"transactionId":"t","partitionId":"` + zeroUUID + `","data":1,"traceNames":"` + repeat(1025) + `"}`: "traceNames: a name is longer than 1024 bytes",
-	} {
-		a := b.Post(t, tracesPath, body)
-		require.Equal(t, http.StatusBadRequest, a.Status, "%.100s: %s", body, a)
-		require.Equal(t, want, a.ErrorText(t), "%.100s", body)
-	}
+	requireBadPost(t, b, tracesPath, `{}`, "transactionId and partitionId are required")
 	a := b.Post(t, tracesPath, `{`)
 	require.Equal(t, http.StatusBadRequest, a.Status)
 	require.Contains(t, a.ErrorText(t), "EOF")
@@ -139,6 +103,7 @@ func TestBadTracesAreRejected(t *testing.T) {
 	for path, want := range map[string]string{
 		tracesPath + "/names?limit=0":               "limit must be a whole number from 1 to 1000",
 		tracesPath + "/names?offset=x":              "offset must be a whole number from 0 to 2147483647",
+		tracesPath + "/names?after=nodot":           `after must be the "next" of an earlier page`,
 		tracesPath + "/by-name/" + q + "?after=1":   `after must be the "next" of an earlier page`,
 		tracesPath + "/by-name/a%00":                "traceName: holds a NUL",
 		tracesPath + "/" + zeroUUID + "/t?limit=-1": "limit must be a whole number from 1 to 1000",

@@ -31,9 +31,6 @@ type fakeDeadLetters struct {
 	admin.Mover
 	lookup, move, purge error
 	outcome             settle.Moved
-	moves               []settle.Move
-	deadLetters         int64 // number left to purge
-	steps               []int
 }
 
 func (g *fakeDeadLetters) DLQLetter(context.Context, uuid.UUID, uuid.UUID) (store.Letter, bool, error) {
@@ -52,42 +49,27 @@ func (g *fakeDeadLetters) DLQDeleteByID(context.Context, uuid.UUID, uuid.UUID) (
 	return 0, g.lookup
 }
 
-func (g *fakeDeadLetters) DLQPurge(_ context.Context, _ store.DLQFilter, rows int) (int64, error) {
-	n := min(g.deadLetters, int64(rows))
-	g.deadLetters -= n
-	g.steps = append(g.steps, rows)
-	return n, g.purge
+func (g *fakeDeadLetters) DLQPurge(context.Context, store.DLQFilter, int) (int64, error) {
+	return 0, g.purge
 }
 
-func (g *fakeDeadLetters) Move(_ context.Context, m settle.Move) (settle.Moved, error) {
-	g.moves = append(g.moves, m)
+func (g *fakeDeadLetters) Move(context.Context, settle.Move) (settle.Moved, error) {
 	return g.outcome, g.move
 }
 
 // setupDeadLetters also returns the paths of the two replay routes.
-func setupDeadLetters(t *testing.T, held bool) (*bundle, *fakeDeadLetters, []string) {
+func setupDeadLetters(t *testing.T) (*bundle, *fakeDeadLetters, []string) {
 	t.Helper()
 	g := &fakeDeadLetters{outcome: settle.Moved{Replayed: store.Replayed{Result: store.ReplayMoved}}}
 	b := setup(t, func(d *parts) {
 		d.admin.DeadLetters, d.admin.Mover = g, g
 	})
-	b.modes.push.Store(held)
 	return b, g, []string{"/api/v1/dlq/" + aLetter.ID.String() + "/replay", "/api/v1/messages/" + uuid.NewString() + "/t/retry"}
-}
-
-func TestPushMaintenanceBlocksReplays(t *testing.T) {
-	t.Parallel()
-	b, g, paths := setupDeadLetters(t, true)
-	for _, path := range paths {
-		b.want("POST", path, `{}`, http.StatusServiceUnavailable,
-			`{"success":false,"result":"maintenance","error":"push maintenance is on: the dead letter was left where it is","dlqRowRemoved":false}`)
-	}
-	require.Empty(t, g.moves)
 }
 
 func TestFailedReplayReportsWhetherTheRowWasRemoved(t *testing.T) {
 	t.Parallel()
-	b, g, paths := setupDeadLetters(t, false)
+	b, g, paths := setupDeadLetters(t)
 	for failure, want := range map[error]string{
 		fmt.Errorf("replay: %w", context.DeadlineExceeded):                      `{"success":false,"error":"dlq replay failed: replay: context deadline exceeded","dlqRowRemoved":null}`,
 		error(&pgconn.PgError{Severity: "ERROR", Code: "P0001", Message: "no"}): `{"success":false,"error":"dlq replay failed: ERROR: no (SQLSTATE P0001)","dlqRowRemoved":false}`,
@@ -112,23 +94,12 @@ func TestFailedReplayReportsWhetherTheRowWasRemoved(t *testing.T) {
 
 func TestConcurrentlyRemovedDeadLetterIsNotFound(t *testing.T) {
 	t.Parallel()
-	b, g, paths := setupDeadLetters(t, false)
+	b, g, paths := setupDeadLetters(t)
 	g.outcome = settle.Moved{Replayed: store.Replayed{Result: store.ReplayGone}}
 	for _, path := range paths {
 		res, body := b.call("POST", path, "")
 		require.Equal(t, http.StatusNotFound, res.StatusCode, body)
 		require.Contains(t, body, `"error":"Message not found"`)
-	}
-}
-
-func TestPurgeRepeatsUntilDone(t *testing.T) {
-	t.Parallel()
-	for deadLetters, steps := range map[int64]int{0: 1, 4999: 1, 5000: 2, 5001: 2, 15000: 4} {
-		b, g, _ := setupDeadLetters(t, false)
-		g.deadLetters = deadLetters
-		b.want("DELETE", "/api/v1/dlq?queue=q&consumerGroup=g", "", http.StatusOK,
-			fmt.Sprintf(`{"success":true,"deleted":%d,"queue":"q","consumerGroup":"g"}`, deadLetters))
-		require.Len(t, g.steps, steps, "%d letters", deadLetters)
 	}
 }
 

@@ -41,15 +41,6 @@ func TestProcedureResultsPassUnchanged(t *testing.T) {
 	}
 }
 
-func TestQueueRoutesDecodeTheName(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.want("GET", "/api/v1/resources/queues/a%2Fb%20c", "", http.StatusOK, `{"queue":"a/b c","verb":"get"}`)
-	b.want("DELETE", "/api/v1/resources/queues/a%2Fb", "{}", http.StatusOK, `{"queue":"a/b","verb":"delete"}`)
-	b.want("GET", "/api/v1/resources/queues?stats=cached", "", http.StatusOK, `{"queue":"","verb":"list cached"}`)
-	b.want("GET", "/api/v1/resources/queues?stats=live", "", http.StatusOK, `{"queue":"","verb":"list"}`)
-}
-
 func TestChangedQueuesAreAnnounced(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -6,16 +6,17 @@ import (
 	"encoding/json"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"os"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/services/broker/internal/brokertest"
 	"github.com/queenmq/queen/services/broker/internal/config"
@@ -66,7 +67,6 @@ type fakes struct {
 	queues    func(verb, queue string) (json.RawMessage, error)
 	dlq       func(f store.DLQFilter) (json.RawMessage, error)
 	ping      func(ctx context.Context) error
-	modes     modesFake
 	replies   *deliver.BufferPool
 
 	mu      sync.Mutex // protects changed
@@ -152,10 +152,7 @@ func (f storeFake) Configure(_ context.Context, _ uuid.UUID, queue string, optio
 func (f storeFake) DeleteQueue(_ context.Context, _ uuid.UUID, queue string) (json.RawMessage, error) {
 	return f.queues("delete", queue)
 }
-func (f storeFake) ListQueues(_ context.Context, _ sqlcall.Scope, l reports.QueueList) (json.RawMessage, error) {
-	if l.Cached {
-		return f.queues("list cached", "")
-	}
+func (f storeFake) ListQueues(context.Context, sqlcall.Scope, reports.QueueList) (json.RawMessage, error) {
 	return f.queues("list", "")
 }
 func (f storeFake) GetQueue(_ context.Context, _ uuid.UUID, queue string) (json.RawMessage, error) {
@@ -167,26 +164,16 @@ func (f deadLettersFake) DLQMessages(_ context.Context, filter store.DLQFilter) 
 func (f dbFake) Health(ctx context.Context) error { return f.ping(ctx) }
 func (f dbFake) Stat() pgdb.Stat                  { return pgdb.Stat{Size: 7, Idle: 3} }
 
-// modesFake keeps the modes in memory. A non-nil err simulates an unreachable database.
-type modesFake struct {
-	push, pop atomic.Bool
-	err       error
+// storedFlags keeps flags in memory, for one request at a time.
+type storedFlags map[store.Flag]bool
+
+func (f storedFlags) Flags(context.Context, ...store.Flag) (map[store.Flag]bool, error) {
+	return maps.Clone(f), nil
 }
 
-func (f *modesFake) PushMaintenance() bool      { return f.push.Load() }
-func (f *modesFake) PopMaintenance() bool       { return f.pop.Load() }
-func (f *modesFake) Read(context.Context) error { return f.err }
-func (f *modesFake) SetPush(_ context.Context, on bool) bool {
-	if f.err == nil {
-		f.push.Store(on)
-	}
-	return f.err == nil
-}
-func (f *modesFake) SetPop(_ context.Context, on bool) bool {
-	if f.err == nil {
-		f.pop.Store(on)
-	}
-	return f.err == nil
+func (f storedFlags) SetFlags(_ context.Context, flags map[store.Flag]bool) error {
+	maps.Copy(f, flags)
+	return nil
 }
 
 func (f *fakes) QueueChanged(_ uuid.UUID, queue string, deleted bool) {
@@ -217,6 +204,7 @@ type bundle struct {
 	log    *logtest.Recorder
 	addr   string
 	client *http.Client
+	modes  *limits.Modes
 	api    *httpapi.API
 	server *listener.Server
 	fast   bool         // dial moves new connections to the fast path
@@ -250,11 +238,11 @@ func (b *bundle) defaultParts(log *slog.Logger) *parts {
 		MemoryConfig: limits.MemoryConfig{MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20, MaxWaiting: 4096},
 		http:         httpapi.Config{Addr: "127.0.0.1:0", FastPath: true, PopDefaults: wire.PopDefaults{Timeout: 30e9, SubMode: wire.ModeAll}},
 		messages:     core.Messages{Pushes: pushFake{b.fakes}, Pops: popFake{b.fakes}, Acks: ackFake{fakes: b.fakes}},
-		admin:        admin.Deps{Queues: storeFake{fakes: b.fakes}, Modes: &b.modes, Announcer: b.fakes, Logger: log},
+		admin:        admin.Deps{Queues: storeFake{fakes: b.fakes}, Modes: b.modes, Announcer: b.fakes, Logger: log},
 		admit:        func(context.Context) (func(), error) { return func() {}, nil },
 		adminRoutes: admin.Routes{
 			DeadLetters: deadLettersFake{fakes: b.fakes}, Health: dbFake{b.fakes}.Health, Notify: b.notified,
-			Modes: &b.modes, MeshStats: func() any { return map[string]string{"some": "stats"} },
+			Modes: b.modes, MeshStats: func() any { return map[string]string{"some": "stats"} },
 		},
 		reports: reports.Routes{
 			Queues: storeFake{fakes: b.fakes}, Pool: dbFake{b.fakes}, Prometheus: tel.Handler(log), Version: "1.2.3", Sink: brokertest.Defaults(config.Sink{}),
@@ -280,6 +268,7 @@ func setup(t testing.TB, adjust ...func(*parts)) *bundle {
 	t.Helper()
 	log, lines := logtest.NewRecorder()
 	b := &bundle{fakes: newFakes(), t: t, log: lines, client: &http.Client{Transport: &http.Transport{}}}
+	b.modes = limits.NewModes(limits.ModesDeps{Store: storedFlags{}, Meter: noop.Meter{}, Logger: log})
 	p := b.defaultParts(log)
 	for _, fn := range adjust {
 		fn(p)

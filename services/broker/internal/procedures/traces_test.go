@@ -159,6 +159,8 @@ func TestTracePageEndsAtByteLimit(t *testing.T) {
 func TestTraceNames(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
+	require.JSONEq(t, `{"trace_names":[],"total":0,"pagination":{"limit":50,"offset":0}}`,
+		string(first(b.store.TraceNames(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), browse.PageArgs{Limit: 50}))))
 	pid := b.queued(segment("q", "p", 1)).PartitionID
 	b.trace(1, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "a", Names: []string{"old", "often"}})
 	b.trace(5, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "a", Names: []string{"often"}})

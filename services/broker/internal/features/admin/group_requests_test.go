@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 func TestSeekBodies(t *testing.T) {
@@ -51,6 +52,9 @@ func TestSubscriptionBodies(t *testing.T) {
 	for body, text := range map[string]string{
 		`{}`:                             "missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
 		`{"subscriptionTimestamp":null}`: "missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
+		`{"subscriptionTimestamp":""}`:   "missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
+		`{"subscriptionTimestamp":7}`:    "subscriptionTimestamp: " + wire.TimeForms + " is allowed here, got 7",
+		`{"subscriptionTimestamp":"so"}`: "subscriptionTimestamp: " + wire.TimeForms + ` is allowed here, got "so"`,
 		`{"subscriptionTimestamp":true}`: "subscriptionTimestamp: a string is allowed here, got a boolean",
 		`{"subscriptionTimestamp":"a"}]`: "1 bytes follow the JSON object",
 		``:                               "the body is empty; a JSON object is needed",

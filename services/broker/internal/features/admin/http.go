@@ -42,7 +42,7 @@ type Routes struct {
 	DeadLetters DeadLetterLists
 	GroupList   *GroupList
 	Heads       *Heads
-	Modes       ModeReader
+	Modes       *limits.Modes
 	Switches    *limits.Quotas
 	Spool       *spool.Spool // nil without one
 	// Health makes a round trip to the database.

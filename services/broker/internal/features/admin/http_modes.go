@@ -14,14 +14,6 @@ import (
 // healthTimeout limits the check of the database for the state of the spool.
 const healthTimeout = 5 * time.Second
 
-// ModeReader reads the maintenance modes, with which an operator pauses pushes or pops.
-type ModeReader interface {
-	PushMaintenance() bool
-	PopMaintenance() bool
-	// Read loads the stored modes and applies them to this broker.
-	Read(ctx context.Context) error
-}
-
 func (a *Routes) addModeRoutes() {
 	a.Read("/api/v1/system/maintenance", entry.Operate, a.getMaintenance)
 	a.Handle(http.MethodPost, "/api/v1/system/maintenance", entry.Operate, a.setMaintenance)

@@ -39,7 +39,7 @@ type Deps struct {
 	DeadLetters   DeadLetters
 	Mover         Mover
 	Heads         *Heads
-	Modes         Modes
+	Modes         *limits.Modes
 	Switches      *limits.Quotas
 	Announcer     Announcer
 	GroupListener GroupListener
@@ -107,13 +107,6 @@ func (s *Service) inSteps(
 		step, err = entry.InSlot(ctx, s.deps.Slots, verb, func(ctx context.Context) (GroupStep, error) { return next(ctx, step) })
 	}
 	return step, err
-}
-
-// Modes holds the maintenance modes.
-type Modes interface {
-	PushMaintenance() bool
-	SetPush(ctx context.Context, on bool) (stored bool)
-	SetPop(ctx context.Context, on bool) (stored bool)
 }
 
 // SetPushMaintenance pauses or resumes the pushes of all tenants. It may return entry.ErrNotStored.

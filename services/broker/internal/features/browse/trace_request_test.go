@@ -38,6 +38,7 @@ func TestParseTrace(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"transactionId":"t","data":1}`:                                                         "transactionId and partitionId are required",
 		`{"partitionId":"p","data":1}`:                                                           "transactionId and partitionId are required",
+		`{"transactionId":"","partitionId":"p","data":1}`:                                        "transactionId and partitionId are required",
 		`{"transactionId":"t","partitionId":"p"}`:                                                "data is required",
 		`{"transactionId":"t","partitionId":"p","data":1,"data":2}`:                              `key "data" is given twice`,
 		`{"transactionId":"t","partitionId":"p","data":1,"eventType":5}`:                         "eventType: a string is allowed here, got a number",
