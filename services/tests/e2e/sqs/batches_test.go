@@ -9,35 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestABatchHasOneToTenEntriesWithDistinctIDs(t *testing.T) {
-	t.Parallel()
-	eachProtocol(t, func(t *testing.T, c rawClient) {
-		q := c.standard(t, nil)
-		handle := *q.oneInFlight(t).ReceiptHandle
-		for action, entry := range map[string]params{
-			"SendMessageBatch": {"MessageBody": "x"}, "DeleteMessageBatch": {"ReceiptHandle": handle},
-			"ChangeMessageVisibilityBatch": {"ReceiptHandle": handle, "VisibilityTimeout": 600},
-		} {
-			expect := func(code string, ids ...string) {
-				entries := []params{}
-				for _, id := range ids {
-					entries = append(entries, merged(entry, params{"Id": id}))
-				}
-				c.expect(t, code, action, q.with(params{"Entries": entries}))
-			}
-			expect(codePrefix + "EmptyBatchRequest")
-			expect(accepted, numbered("aZ_-", 10)...)
-			expect(codePrefix+"TooManyEntriesInBatchRequest", numbered("", 11)...)
-			expect(codePrefix+"BatchEntryIdsNotDistinct", "a", "b", "a")
-			expect(accepted, strings.Repeat("i", 80))
-			for _, id := range []string{strings.Repeat("i", 81), "a.b", "é", ""} {
-				expect(codePrefix+"InvalidBatchEntryId", "valid", id)
-			}
-		}
-		require.Equal(t, counts{visible: 11}, q.counts(t))
-	})
-}
-
 func TestABatchHasAtMostOneMiB(t *testing.T) {
 	t.Parallel()
 	eachProtocol(t, func(t *testing.T, c rawClient) {

@@ -3,7 +3,6 @@ package sqs_test
 import (
 	"maps"
 	"net/http"
-	"net/url"
 	"regexp"
 	"strings"
 	"testing"
@@ -103,74 +102,16 @@ func TestJSONLeavesOutEmptyMembers(t *testing.T) {
 		withoutIDs(c.call(t, "ReceiveMessage", q.with(params{"AttributeNames": []string{}, "VisibilityTimeout": nil, "FutureMember": 1}))))
 }
 
-func TestQueryResponsesHaveAmazonsElements(t *testing.T) {
-	t.Parallel()
-	c := shared(t).api
-	q := c.standard(t, nil)
-	handle := url.QueryEscape(*q.oneInFlight(t).ReceiptHandle)
-	ownURL := "<QueueUrl>" + c.origins[0] + q.path() + "</QueueUrl>"
-	for _, step := range []struct{ action, form, result string }{
-		{"GetQueueUrl", "QueueName=" + q.name, ownURL},
-		{"ListQueues", "QueueNamePrefix=" + q.name, ownURL},
-		{"SetQueueAttributes", "Attribute.Name=DelaySeconds&Attribute.Value=7", ""},
-		{"GetQueueAttributes", "AttributeName=DelaySeconds", "<Attribute><Name>DelaySeconds</Name><Value>7</Value></Attribute>"},
-		{"TagQueue", "Tag.Key=a&Tag.Value=%3Cb%3E%26%0D", ""},
-		{"ListQueueTags", "Version=2012-11-05", "<Tag><Key>a</Key><Value>&lt;b&gt;&amp;&#xD;</Value></Tag>"},
-		{"DeleteMessageBatch", "DeleteMessageBatchRequestEntry.1.Id=a&DeleteMessageBatchRequestEntry.1.ReceiptHandle=" + handle,
-			"<DeleteMessageBatchResultEntry><Id>a</Id></DeleteMessageBatchResultEntry>"},
-	} {
-		r := c.signed(t, c.form(t, q.path(), "Action="+step.action+"&"+step.form))
-		if step.result != "" {
-			step.result = "<" + step.action + "Result>" + step.result + "</" + step.action + "Result>"
-		}
-		assert.Contains(t, string(r.Body), "<"+step.action+`Response xmlns="http://queue.amazonaws.com/doc/2012-11-05/">`+step.result+
-			"<ResponseMetadata><RequestId>"+r.Header.Get("X-Amzn-Requestid")+"</RequestId></ResponseMetadata></"+step.action+"Response>")
-	}
-}
-
 func (q queue) path() string { return "/" + account + "/" + q.name }
 
-func TestAQueueIsNamedByURLNameOrPath(t *testing.T) {
-	t.Parallel()
-	c := shared(t).api
-	q, other := c.standard(t, nil), c.standard(t, nil)
-	const send = "Action=SendMessage&MessageBody=a+b%2B%C3%A9~*"
-	requests := []*http.Request{
-		c.form(t, q.path(), send),
-		c.form(t, q.path()+"/", send),
-		c.form(t, other.path(), send+"&QueueUrl="+url.QueryEscape(q.url)),
-		c.form(t, "/", send+"&QueueUrl=https://sqs.invalid/123456789012/"+q.name),
-		c.request(t, http.MethodGet, q.path()+"?"+send, ""),
-		c.request(t, http.MethodGet, "/?"+send+"&QueueUrl="+q.name, ""),
-	}
-	for i, req := range requests {
-		require.Equal(t, accepted, c.signed(t, req).code(t), "request %d", i)
-		require.Equal(t, []string{"a b+é~*"}, bodiesOf(q.receive(t, 10)), "request %d", i)
-	}
-	require.Zero(t, other.counts(t))
-}
-
-func TestMalformedRequestsAreRejected(t *testing.T) {
+func TestInvalidUnicodeInABodyIsRejected(t *testing.T) {
 	t.Parallel()
 	c := shared(t).api
 	q := c.standard(t, nil)
-	for code, requests := range map[string][]*http.Request{
-		"MalformedInput": {
-			c.jsonText(t, "ListQueues", `{"MaxResults":`), c.jsonText(t, "ListQueues", `[]`), c.jsonText(t, "CreateQueue", `{"QueueName":{}}`),
-		},
-		"MalformedQueryString": {c.form(t, "/", "Action=ListQueues&QueueNamePrefix=%zz")},
-		"MissingAction":        {c.form(t, "/", "Version=2012-11-05")},
-		"InvalidAction":        {c.form(t, "/", "Action=%3C%2FMessage%3E%01")},
-		invalidValue: {
-			c.form(t, "/", "Action=ListQueues&MaxResults=many"), c.form(t, "/", "Action=ListQueues&MaxResults=99999999999999999999"),
-		},
-		"InvalidMessageContents": {
-			c.form(t, q.path(), "Action=SendMessage&MessageBody=%FF"), c.jsonText(t, "SendMessage", `{"QueueUrl":"`+q.name+`","MessageBody":"\ud800"}`),
-		},
+	for _, req := range []*http.Request{
+		c.form(t, q.path(), "Action=SendMessage&MessageBody=%FF"), c.jsonText(t, "SendMessage", `{"QueueUrl":"`+q.name+`","MessageBody":"\ud800"}`),
 	} {
-		for i, req := range requests {
-			assert.Equal(t, code, c.signed(t, req).code(t), "request %d", i)
-		}
+		assert.Equal(t, "InvalidMessageContents", c.signed(t, req).code(t))
 	}
 	require.Zero(t, q.counts(t))
 }

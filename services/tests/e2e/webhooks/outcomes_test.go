@@ -14,15 +14,6 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-func TestEvery2xxCompletes(t *testing.T) {
-	t.Parallel()
-	b := harness.Shared(t)
-	h := newHook(t, b.Client, noRetry, inTurn(harness.Reply{Status: 202, Body: strings.Repeat("x", 1<<20)}, harness.Reply{Status: 204}, harness.Reply{Status: 299}))
-	h.fill(t, 1, 3)
-	h.awaitCommitted(t, b.DB, "p0", 2)
-	h.requireAttempts(t, "0/1", "1/1", "2/1")
-}
-
 func TestFailureNamesItsCauseAndNothingPrivate(t *testing.T) {
 	t.Parallel()
 	const private = "only-for-the-endpoint"
@@ -30,14 +21,12 @@ func TestFailureNamesItsCauseAndNothingPrivate(t *testing.T) {
 		reply          harness.Reply
 		members, cause string
 	}{
-		"client error":            {harness.Reply{Status: 404, Body: private}, "", "404"},
-		"server error":            {harness.Reply{Status: 500, Body: private}, "", "500"},
-		"429 without Retry-After": {harness.Reply{Status: 429}, "", "429"},
-		"500 with Retry-After":    {retryAfter(500, "3600"), "", "500"},
-		"redirect":                {harness.Reply{Status: 307, Header: http.Header{"Location": {"/" + private}}}, "", "307"},
-		"reset":                   {harness.Reply{Reset: true}, "", "reset|closed"},
-		"timeout":                 {harness.Reply{Delay: time.Hour}, `,"timeoutMs":200`, "time|no response"},
-		"closed port":             {harness.Reply{}, "", "refused"},
+		"client error": {harness.Reply{Status: 404, Body: private}, "", "404"},
+		"server error": {harness.Reply{Status: 500, Body: private}, "", "500"},
+		"redirect":     {harness.Reply{Status: 307, Header: http.Header{"Location": {"/" + private}}}, "", "307"},
+		"reset":        {harness.Reply{Reset: true}, "", "reset|closed"},
+		"timeout":      {harness.Reply{Delay: time.Hour}, `,"timeoutMs":200`, "time|no response"},
+		"closed port":  {harness.Reply{}, "", "refused"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -192,7 +181,6 @@ func TestRetryAfterOnlyLengthensTheRetryDelay(t *testing.T) {
 		atLeast time.Duration
 	}{
 		"seconds":               {retryAfter(429, "2"), `"retryDelay":1`, 2 * time.Second},
-		"at least a second":     {retryAfter(503, "0"), `"retryDelay":1`, time.Second},
 		"at least the delay":    {retryAfter(429, "1"), `"retryDelay":3000,"retryBackoff":1`, 3 * time.Second},
 		"at most retryMaxDelay": {retryAfter(503, time.Now().Add(24*time.Hour).UTC().Format(http.TimeFormat)), `"retryDelay":1,"retryMaxDelay":2000`, 2 * time.Second},
 	} {

@@ -81,6 +81,7 @@ func TestSenderOutcomes(t *testing.T) {
 		"too long header": {"200 OK\nA: " + strings.Repeat("a", maxResponseHeaderBytes), invalid},
 		"not HTTP":        {"private", invalid},
 		"101":             {"101 private\nConnection: Upgrade\nUpgrade: x", failed(101, "HTTP 101 Switching Protocols")},
+		"204":             {"204 private", result{outcome: outcomeSuccess, status: 204}},
 		"299":             {"299 private", result{outcome: outcomeSuccess, status: 299}},
 		"307":             {"307 private\nLocation: /private", failed(307, "HTTP 307 Temporary Redirect (redirects are not followed)")},
 		"410":             {"410 private", result{outcome: outcomeGone, status: 410, failure: "HTTP 410 Gone"}},

@@ -186,5 +186,9 @@ func TestQueueURLs(t *testing.T) {
 		f.do(formRequest("/000000000000/other", "Action=PurgeQueue&QueueUrl="+address))
 		require.Equal(t, []any{"PurgeQueue", "q.fifo"}, f.engine.called, address)
 	}
+	for _, path := range []string{"/000000000000/q", "/000000000000/q/"} {
+		f.do(formRequest(path, "Action=PurgeQueue"))
+		require.Equal(t, []any{"PurgeQueue", "q"}, f.engine.called, path)
+	}
 	require.JSONEq(t, `{"QueueUrl":"https://sqs.example.com/000000000000/n"}`, f.do(jsonRequest("GetQueueUrl", `{"QueueName":"n"}`)).body)
 }

@@ -33,6 +33,7 @@ func TestBadRequestsDoNotReachTheEngine(t *testing.T) {
 	}{
 		{getRequest("/"), "400 MissingAction", "X-Amz-Target"},
 		{getRequest("/?Action=%3Cb%3E"), "400 InvalidAction", "&lt;b&gt;"},
+		{getRequest("/?Action=%3C%2FMessage%3E%01"), "400 InvalidAction", "&lt;/Message&gt;"},
 		{jsonRequest("PutObject\xff", "{}"), "400 InvalidAction", "PutObject"},
 		{httptest.NewRequest(http.MethodHead, "/q?Action=PurgeQueue", nil), batch + "UnsupportedOperation", "POST and GET"},
 		{sendJSON(""), "400 MissingParameter", "QueueUrl"},
@@ -53,6 +54,7 @@ func TestBadRequestsDoNotReachTheEngine(t *testing.T) {
 		{sendForm("MessageBody=100%"), "404 MalformedQueryString", "%25"},
 		{sendForm("MessageBody=a&MessageBody=b"), invalid, "more than one value"},
 		{sendForm("DelaySeconds=1.5"), invalid, "DelaySeconds"},
+		{sendForm("DelaySeconds=99999999999999999999"), invalid, "DelaySeconds"},
 		{sendForm("MessageAttribute.1.Value.DataType=String"), "400 MissingParameter", "MessageAttribute.1.Name"},
 		{sendForm("MessageAttribute.1.Name=a&MessageAttribute.2.Name=a"), invalid, "MessageAttribute.2.Name"},
 		{sendForm("MessageAttribute.1.Name=a&MessageAttribute.1.Value.BinaryValue=!"), invalid, "base64"},
@@ -60,6 +62,9 @@ func TestBadRequestsDoNotReachTheEngine(t *testing.T) {
 		{batchWithIDs("a", "b", "a"), batch + "BatchEntryIdsNotDistinct", "Id a"},
 		{batchWithIDs("a", ""), batch + "InvalidBatchEntryId", "entry 2"},
 		{batchWithIDs("a.b"), batch + "InvalidBatchEntryId", "a.b"},
+		{batchWithIDs("aZ_-", "é"), batch + "InvalidBatchEntryId", "é"},
+		{formRequest("/q", "Action=SendMessageBatch&SendMessageBatchRequestEntry.1.Id=a.b"), batch + "InvalidBatchEntryId", "a.b"},
+		{jsonRequest("ChangeMessageVisibilityBatch", `{"QueueUrl":"q","Entries":[{"Id":"a"},{"Id":"a"}]}`), batch + "BatchEntryIdsNotDistinct", "Id a"},
 	} {
 		res := f.do(tc.request)
 		require.Equal(t, tc.outcome, res.outcome(), res.body)
@@ -81,7 +86,7 @@ func TestLimitsOfARequest(t *testing.T) {
 		request func(n int) *http.Request
 	}{
 		{10, "TooManyEntriesInBatchRequest", func(n int) *http.Request { return batchWithIDs(strings.Split("abcdefghijk"[:n], "")...) }},
-		{80, "InvalidBatchEntryId", func(n int) *http.Request { return batchWithIDs(strings.Repeat("a", n)) }},
+		{80, "InvalidBatchEntryId", func(n int) *http.Request { return batchWithIDs("aZ0_-" + strings.Repeat("a", n-5)) }},
 		{12 << 20, "BatchRequestTooLong", func(n int) *http.Request { return padded("SendMessageBatch", n) }},
 		{12 << 20, "InvalidParameterValue", func(n int) *http.Request {
 			r := padded("SendMessage", n)
