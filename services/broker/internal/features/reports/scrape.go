@@ -59,6 +59,7 @@ func (d Database) ExpiringGroups(ctx context.Context, maxQueues int) ([]Expiring
 		`SELECT r_queue, r_group, r_partitions FROM queen.group_expiring_v1($1, $2)`, maxQueues, max(maxQueues, 1))
 }
 
+// LimitedGroups returns the groups that have a rate limit.
 func (d Database) LimitedGroups(ctx context.Context, maxQueues int) ([]LimitedGroup, error) {
 	return sqlcall.Rows[LimitedGroup](ctx, sqlcall.ForAll(d.DB), "list rate limits",
 		`SELECT r_queue, r_group, r_rate, r_partition_rate FROM queen.group_limits_v1($1, $2)`, maxQueues, max(maxQueues, 1))
