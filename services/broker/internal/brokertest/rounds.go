@@ -3,11 +3,11 @@ package brokertest
 import (
 	"context"
 
-	"github.com/jackc/pgx/v5/pgconn"
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/round"
+	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -26,7 +26,7 @@ func (s RoundStore) Commit(ctx context.Context, w *round.Work) (err error) {
 		w.Verdicts, err = s.Push(ctx, w.Segments, store.SkipLocked)
 	}
 	if s.AbortsAcks && len(w.Acks) > 0 {
-		return &pgconn.PgError{Severity: "ERROR", Code: "40001", Message: "the round was aborted"}
+		return pgdb.ErrPool
 	}
 	if len(w.Acks) > 0 && err == nil {
 		w.Acked, err = s.Ack(ctx, w.Acks)
