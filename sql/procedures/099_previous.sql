@@ -106,6 +106,68 @@ AS $$
     FROM queen.log_staged_read_v2(p_shards, p_max_rows, p_max_bytes, p_skip_tenants, p_skip_queues, p_skip_partitions) AS s
 $$;
 
+-- The list pop with arrays. A broker passes one element in each, and always asks for first contact.
+CREATE OR REPLACE FUNCTION queen.log_pop_list_v3(
+    p_tenant UUID, p_queue TEXT, p_group TEXT, p_partitions TEXT[], p_workers TEXT[], p_budgets INTEGER[], p_max_bytes BIGINT[],
+    p_lease_seconds INTEGER[], p_skip_window BOOLEAN[], p_auto_ack BOOLEAN, p_max_partitions INTEGER, p_first_contact BOOLEAN,
+    p_sub_mode TEXT, p_sub_from TEXT, p_fused BOOLEAN, p_conflated_max INTEGER, p_asked BOOLEAN,
+    p_known_pids UUID[], p_known_bases BIGINT[], p_known_times TIMESTAMPTZ[], p_max_stored BIGINT, p_pids UUID[] DEFAULT NULL)
+RETURNS TABLE (r_ord INTEGER, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGER,
+               r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_blob BYTEA,
+               r_report JSONB)
+LANGUAGE sql VOLATILE
+SET work_mem = '64MB'
+AS $$
+    SELECT * FROM queen.log_pop_list_v4(
+        p_tenant, p_group, p_workers[1], p_budgets[1], p_max_bytes[1], p_lease_seconds[1], p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from,
+        p_conflated_max, p_asked, p_known_pids, p_known_bases, p_known_times, p_max_stored, p_queue, p_partitions, p_pids, p_skip_window[1])
+$$;
+
+-- The pops in the binary format. log_pop_conflation_v1 precedes them in their transaction, and leaves settings for log_pop_pack_v1.
+CREATE OR REPLACE FUNCTION queen.log_pop_conflation_v1(
+    p_tenant UUID, p_group TEXT, p_queue TEXT, p_namespace TEXT, p_task TEXT, p_asked BOOLEAN, p_store BOOLEAN, p_auto_ack BOOLEAN,
+    p_max INTEGER, p_conflated_max INTEGER, OUT r_any BOOLEAN, OUT r_all BOOLEAN)
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+    SELECT * INTO r_any, r_all FROM queen.log_pop_conflation_v2(
+        p_tenant, p_group, p_queue, p_namespace, p_task, p_asked, p_store, p_auto_ack, (current_setting('queen.pop_waited', TRUE) = 'on') IS TRUE);
+    PERFORM set_config('queen.pop_asks_conflation', p_asked::text, TRUE),
+        set_config('queen.pop_conflation', CASE WHEN r_all THEN p_conflated_max::text WHEN r_any THEN p_max::text ELSE '' END, TRUE);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_pop_specific_bin_v1(
+    p_queue TEXT, p_partition TEXT, p_group TEXT, p_budget INTEGER, p_lease_seconds INTEGER, p_worker TEXT, p_auto_ack BOOLEAN,
+    p_sub_mode TEXT, p_sub_from TEXT, p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001',
+    p_known_pids UUID[] DEFAULT NULL, p_known_bases BIGINT[] DEFAULT NULL, p_known_times TIMESTAMPTZ[] DEFAULT NULL)
+RETURNS TABLE (meta JSONB, blobs BYTEA[])
+LANGUAGE sql VOLATILE
+SET work_mem = '64MB'
+AS $$
+    SELECT * FROM queen.log_pop_pack_v1(p_tenant, p_queue, p_partition, NULL, NULL, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, 1,
+        p_sub_mode, p_sub_from, p_known_pids, p_known_bases, p_known_times)
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_pop_discover_bin_v1(
+    p_namespace TEXT, p_task TEXT, p_group TEXT, p_budget INTEGER, p_lease_seconds INTEGER, p_worker TEXT, p_auto_ack BOOLEAN,
+    p_max_partitions INTEGER, p_sub_mode TEXT, p_sub_from TEXT, p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
+RETURNS TABLE (meta JSONB, blobs BYTEA[])
+LANGUAGE sql VOLATILE
+SET work_mem = '64MB'
+AS $$
+    SELECT * FROM queen.log_pop_pack_v1(
+        p_tenant, NULL, NULL, p_namespace, p_task, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from)
+$$;
+
+-- Returns the blobs of such a pop, or raises if they exceed p_max bytes (0 or less: no limit).
+CREATE OR REPLACE FUNCTION queen.log_pop_fit_v1(p_blobs BYTEA[], p_max BIGINT)
+RETURNS BYTEA[]
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT CASE WHEN p_max > 0 AND pg_column_size(p_blobs) > p_max THEN queen.log_pop_reject_v1(pg_column_size(p_blobs)) ELSE p_blobs END
+$$;
+
 -- The forms without partition ids.
 CREATE OR REPLACE FUNCTION queen.log_fetch_probe_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_offsets BIGINT[])
 RETURNS INT[]

@@ -3,109 +3,152 @@ package store
 import (
 	"context"
 	"errors"
-	"fmt"
+	"math"
 	"strconv"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
-// popRow runs a pop that returns one row. The byte limit, whether it has waited and the conflation policy are
-// transaction settings. They are sent in the same batch as the call, so that a pop takes one round trip.
-func (s *Store) popRow(ctx context.Context, name string, in popScope, p *Pop, call string, args []any, dest ...any) error {
-	return sqlcall.For(s.db, p.Tenant).Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
-		var batch pgx.Batch
-		if p.MaxBytes > 0 {
-			batch.Queue(`SELECT set_config('queen.pop_max_bytes', $1, TRUE)`, strconv.FormatInt(p.MaxBytes, 10))
+// Pop holds the arguments common to all pops.
+type Pop struct {
+	Tenant        uuid.UUID
+	Group         string // QueueModeGroup for none
+	Budget        int    // messages, over all partitions
+	LeaseSeconds  int    // <= 0: the queue's own lease time
+	Worker        string // becomes the lease id
+	AutoAck       bool
+	MaxPartitions int // <= 0: no limit
+	// Waited says that the pop has waited, so that PopWildcard and PopSpecific create no queue.
+	Waited  bool
+	SubMode string // "all" or "new"; first contact only
+	SubFrom string // "", "now" or a timestamp; first contact only
+	// SubFromAge, if positive, says that SubFrom was read from the database's clock at least this long
+	// ago. A search then starts no later than that, in case the clock was set back meanwhile.
+	SubFromAge time.Duration
+	MaxBytes   int64 // limit on decoded bytes, though one message is always claimed; <= 0: 16 MiB
+	// MaxStoredBytes limits the total size of the returned blobs; <= 0 means no limit. A larger
+	// claim is rolled back with an error for which OversizeClaim reports true.
+	MaxStoredBytes int64
+	// Known lists segments that the caller has cached, whose blobs are omitted from the result.
+	Known []KnownSegment
+	// PartitionIDs holds the ids of the candidates of PopList, by position, which spares the database a
+	// search by name. An id that is missing, zero or stale does not change the result.
+	PartitionIDs []uuid.UUID
+	// Conflation, if not nil, lets the pop conflate. Without it, every group gets all messages.
+	Conflation *Conflation
+}
+
+// KnownSegment identifies a stored segment and its content. A partition id is never reused. A base
+// offset is reused only after the database has lost data, which CreatedAt detects.
+type KnownSegment struct {
+	PartitionID uuid.UUID
+	Base        int64
+	CreatedAt   string // formatted as in PoppedSegment
+}
+
+// Conflation holds what a pop asks for and, in a result, the policy of its group. Brokers send it to each other.
+type Conflation struct {
+	// Asked is the policy that the pop stores if it is the group's first on a queue.
+	Asked bool
+	// MaxPartitions replaces Pop.MaxPartitions if the group conflates.
+	MaxPartitions int
+	// Any and All report whether the group conflates on any and on all of the pop's queues. They
+	// differ only for PopDiscover.
+	Any, All bool
+}
+
+// Both statements start with the values of Pop.args.
+const (
+	listStatement = `SELECT * FROM queen.log_pop_list_v4($1, $2, $3, $4, $5, $6, $7, $8, $9, $10,
+		$11, $12, $13, $14, $15::text[]::timestamptz[], $16, $17, $18, $19, $20)`
+	searchStatement = `SELECT * FROM queen.log_pop_search_v1($1, $2, $3, $4, $5, $6, $7, $8, $9,
+		CASE WHEN $22::interval > '0' THEN queen.iso_us_v1(least(queen.try_timestamptz($10), now() - $22)) ELSE $10 END,
+		$11, $12, $13, $14, $15::text[]::timestamptz[], $16, $17, $18, $19, $20, $21)`
+)
+
+// args returns the arguments that all claims share, followed by more.
+func (p *Pop) args(more ...any) []any {
+	var conflatedMax *int
+	if p.Conflation != nil {
+		conflatedMax = &p.Conflation.MaxPartitions
+	}
+	var partitions []uuid.UUID
+	var bases []int64
+	var times []string
+	for _, k := range p.Known {
+		partitions, bases, times = append(partitions, k.PartitionID), append(bases, k.Base), append(times, k.CreatedAt)
+	}
+	return append([]any{
+		p.Tenant, p.Group, p.Worker, min(p.Budget, math.MaxInt32), p.MaxBytes, min(p.LeaseSeconds, math.MaxInt32), p.AutoAck, p.MaxPartitions,
+		p.SubMode, p.SubFrom, conflatedMax, p.Conflation != nil && p.Conflation.Asked, partitions, bases, times, p.MaxStoredBytes,
+	}, more...)
+}
+
+// pop makes a claim. candidates are those that the statement names, if any.
+func (s *Store) pop(ctx context.Context, name string, p *Pop, candidates []string, statement string, more ...any) (PopResult, error) {
+	var result PopResult
+	err := sqlcall.For(s.db, p.Tenant).Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
+		rows, err := conn.Query(ctx, statement, p.args(more...)...)
+		if err != nil {
+			return err
 		}
-		if p.Waited {
-			batch.Queue(`SELECT set_config('queen.pop_waited', 'on', TRUE)`)
-		}
-		if c := p.Conflation; c != nil {
-			batch.Queue(popConflation, in.conflationArgs(p)...).QueryRow(func(row pgx.Row) error { return row.Scan(&c.Any, &c.All) })
-		}
-		batch.Queue(call, args...).QueryRow(func(row pgx.Row) error { return row.Scan(dest...) })
-		return conn.SendBatch(ctx, &batch).Close()
+		result, err = readPop(rows, candidates, p.Conflation)
+		return err
 	})
-}
-
-// pop runs a call that returns meta, blobs and the database's time.
-func (s *Store) pop(ctx context.Context, name string, in popScope, p Pop, call string, args ...any) (popResult, error) {
-	var text []byte
-	var began time.Time
-	resp := popResult{name: name}
-	if err := s.popRow(ctx, name, in, &p, call, args, &text, &resp.blobs, &began); err != nil {
-		return resp, err
-	}
-	if err := json.Unmarshal(text, &resp.meta); err != nil {
-		return resp, fmt.Errorf("%s: %w: %w", name, sqlcall.ErrUnreadable, err)
-	}
-	resp.meta.reportGivenUp(p.GivenUp)
-	if p.Limit != nil {
-		*p.Limit = resp.meta.limit()
-	}
-	if p.Began != nil {
-		*p.Began = began
-	}
-	if p.Miss != nil {
-		*p.Miss = resp.meta.miss()
-	}
-	if resp.meta.Seeding && p.Seeding != nil {
-		p.Seeding()
-	}
-	return resp, nil
-}
-
-// PopSpecific claims from one partition (log_pop_specific_bin_v1). It returns at most one element.
-// It creates the queue or the partition only to store that the group conflates, or that it starts
-// with new messages.
-func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop) ([]Popped, error) {
-	k := knownColumns(p.Known)
-	resp, err := s.pop(ctx, "pop partition", popScope{queue: &queue, storePolicy: true}, p,
-		`SELECT meta, queen.log_pop_fit_v1(blobs, $14), now()
-		FROM queen.log_pop_specific_bin_v1($1, $2, $3, $4, $5, $6, $7, $8,
-			CASE WHEN $15::interval > '0' THEN queen.iso_us_v1(least(queen.try_timestamptz($9), now() - $15)) ELSE $9 END,
-			$10, $11, $12, $13::text[]::timestamptz[])`,
-		queue, partition, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.SubMode, p.SubFrom, p.Tenant,
-		k.partitions, k.bases, k.times, p.MaxStoredBytes, p.SubFromAge)
 	if err != nil {
-		return nil, err
+		return PopResult{}, err
 	}
-	return resp.popped()
+	return result, nil
 }
 
-// PopWildcard claims from partitions of a queue that the database chooses
-// (log_pop_wildcard_bin_v1). It creates the queue, and registers the group on
-// its first contact; see Pop.Seeding for a queue of very many partitions.
-func (s *Store) PopWildcard(ctx context.Context, queue string, p Pop) ([]Popped, error) {
-	resp, err := s.pop(ctx, "pop queue", popScope{queue: &queue}, p,
-		`SELECT meta, queen.log_pop_fit_v1(blobs, $11), now() FROM queen.log_pop_wildcard_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
-		queue, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant, p.MaxStoredBytes)
-	if err != nil {
-		return nil, err
+// PopList claims from the caller's candidates and reports the state of each one that it examined
+// (log_pop_list_v4). A repeated candidate is ignored.
+func (s *Store) PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p Pop) (PopResult, error) {
+	var names []string
+	var ids pgtype.FlatArray[pgtype.UUID] // NULL where unknown
+	seen := make(map[string]bool, len(partitions))
+	for i, name := range partitions {
+		var id uuid.UUID
+		if i < len(p.PartitionIDs) {
+			id = p.PartitionIDs[i]
+		}
+		if !seen[name] {
+			seen[name] = true
+			names, ids = append(names, name), append(ids, pgtype.UUID{Bytes: id, Valid: id != uuid.Nil})
+		}
 	}
-	return resp.popped()
+	return s.pop(ctx, "pop list", &p, names, listStatement, queue, names, ids, skipWindow)
 }
 
-// known holds Pop.Known as parallel arrays. All are NULL when it is empty.
-type known struct {
-	partitions []uuid.UUID
-	bases      []int64
-	times      []string
+// PopSpecific claims from one partition (log_pop_search_v1). It creates the queue or the partition only to
+// store that the group conflates, or that it starts with new messages.
+func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop) (PopResult, error) {
+	return s.pop(ctx, "pop partition", &p, nil, searchStatement, queue, partition, "", "", p.Waited, p.SubFromAge)
 }
 
-func knownColumns(segments []KnownSegment) (k known) {
-	for i := range segments {
-		k.partitions = append(k.partitions, segments[i].PartitionID)
-		k.bases = append(k.bases, segments[i].Base)
-		k.times = append(k.times, segments[i].CreatedAt)
-	}
-	return k
+// PopWildcard claims from partitions of a queue that the database chooses (log_pop_search_v1). It creates the
+// queue, and registers the group on its first contact; see PopResult.Seeding for a queue of very many partitions.
+func (s *Store) PopWildcard(ctx context.Context, queue string, p Pop) (PopResult, error) {
+	return s.pop(ctx, "pop queue", &p, nil, searchStatement, queue, nil, "", "", p.Waited, p.SubFromAge)
+}
+
+// PopDiscover claims over all queues that carry the labels (log_pop_search_v1). An empty label matches every queue.
+func (s *Store) PopDiscover(ctx context.Context, namespace, task string, p Pop) (PopResult, error) {
+	return s.pop(ctx, "pop discovery", &p, nil, searchStatement, nil, nil, namespace, task, p.Waited, p.SubFromAge)
+}
+
+// ResolveConflation reports whether a group conflates on a queue, without popping (log_pop_conflation_v2). It stores
+// the policy that is asked for if the group has none yet.
+func (s *Store) ResolveConflation(ctx context.Context, tenant uuid.UUID, queue, group string, autoAck, asked bool) (conflates bool, err error) {
+	err = sqlcall.For(s.db, tenant).Row(ctx, "resolve conflation", `SELECT r_all FROM queen.log_pop_conflation_v2($1, $2, $3, '', '', $4, TRUE, $5, FALSE)`,
+		[]any{tenant, group, queue, asked, autoAck}, &conflates)
+	return conflates, err
 }
 
 // SeedNext creates one more page of cursors for any group whose seeding is pending
@@ -122,18 +165,6 @@ func (s *Store) UndoAutoAck(ctx context.Context, partition uuid.UUID, group, wor
 	return undone, err
 }
 
-// PopDiscover claims over all queues that carry the labels
-// (log_pop_discover_bin_v1). An empty label matches every queue.
-func (s *Store) PopDiscover(ctx context.Context, namespace, task string, p Pop) ([]Popped, error) {
-	resp, err := s.pop(ctx, "pop discovery", popScope{namespace: namespace, task: task}, p,
-		`SELECT meta, queen.log_pop_fit_v1(blobs, $12), now() FROM queen.log_pop_discover_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
-		namespace, task, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant, p.MaxStoredBytes)
-	if err != nil {
-		return nil, err
-	}
-	return resp.popped()
-}
-
 // OversizeClaim reports whether a pop was rolled back because its blobs exceed
 // MaxStoredBytes, and how many bytes they take. Nothing was leased or consumed.
 func OversizeClaim(err error) (bytes int64, ok bool) {
@@ -143,39 +174,6 @@ func OversizeClaim(err error) (bytes int64, ok bool) {
 	}
 	bytes, err = strconv.ParseInt(pg.Detail, 10, 64)
 	return bytes, err == nil
-}
-
-// Conflation holds what a pop asks for, and receives the policy of its group.
-type Conflation struct {
-	// Asked is the policy that the pop stores if it is the group's first on a queue.
-	Asked bool
-	// MaxPartitions replaces Pop.MaxPartitions if the group conflates.
-	MaxPartitions int
-	// Any and All report whether the group conflates on any and on all of the pop's queues. They
-	// differ only for PopDiscover.
-	Any, All bool
-}
-
-// popScope names the queues of a pop: one queue, or those with the labels if queue is nil.
-type popScope struct {
-	queue           *string
-	namespace, task string
-	// storePolicy is set for a call that does not register the group, which would store the policy.
-	storePolicy bool
-}
-
-const popConflation = `SELECT r_any, r_all FROM queen.log_pop_conflation_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`
-
-func (in popScope) conflationArgs(p *Pop) []any {
-	c := p.Conflation
-	return []any{p.Tenant, p.Group, in.queue, in.namespace, in.task, c.Asked, in.storePolicy, p.AutoAck, p.MaxPartitions, c.MaxPartitions}
-}
-
-// ResolveConflation fills in the policy of a group on a queue without popping
-// (log_pop_conflation_v1). It stores c.Asked if the group has no policy yet.
-func (s *Store) ResolveConflation(ctx context.Context, tenant uuid.UUID, queue, group string, autoAck bool, c *Conflation) error {
-	args := popScope{queue: &queue, storePolicy: true}.conflationArgs(&Pop{Tenant: tenant, Group: group, AutoAck: autoAck, Conflation: c})
-	return sqlcall.For(s.db, tenant).Row(ctx, "resolve conflation", popConflation, args, &c.Any, &c.All)
 }
 
 // AutoAckConflates reports whether the database rejected an autoAck pop because its group

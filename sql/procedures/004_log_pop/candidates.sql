@@ -103,7 +103,7 @@ $$;
 -- row has the offset and its segment, and r_check has the values of log_check_deliveries_v1. There is no row if there
 -- is nothing to deliver.
 CREATE OR REPLACE FUNCTION queen.log_claim_start_v1(
-    q queen.queues, p_pid UUID, p_last_offset BIGINT, p_group TEXT, p_auto_ack BOOLEAN, p_conflate BOOLEAN, p_now TIMESTAMPTZ)
+    q queen.queues, p_pid UUID, p_last_offset BIGINT, p_group TEXT, p_auto_ack BOOLEAN, p_conflate BOOLEAN, p_asked BOOLEAN, p_now TIMESTAMPTZ)
 RETURNS TABLE (r_check TEXT, r_conflated BOOLEAN, r_first BIGINT, r_attempt INTEGER,
                r_base BIGINT, r_count INTEGER, r_created_at TIMESTAMPTZ, r_clock_at TIMESTAMPTZ, r_key_id TEXT, r_blob BYTEA)
 LANGUAGE plpgsql VOLATILE
@@ -143,7 +143,7 @@ BEGIN
     IF queen.log_suspect_v1(q.max_deliveries, c) THEN
         r_check := queen.log_check_deliveries_v1(p_pid, p_group);
     END IF;
-    IF p_conflate AND COALESCE(r_check, 'alone') = 'alone' AND queen.log_pop_conflates_v1(q.tenant_id, q.id, p_group) THEN
+    IF p_conflate AND COALESCE(r_check, 'alone') = 'alone' AND COALESCE(queen.log_conflates_v1(q.tenant_id, q.id, p_group), p_asked) THEN
         SELECT TRUE, n.r_base + n.r_count - 1, n.r_attempt, n.r_base, n.r_count, n.r_created_at, '-infinity', n.r_key_id, n.r_blob
         INTO r_conflated, r_first, r_attempt, r_base, r_count, r_created_at, r_clock_at, r_key_id, r_blob
         FROM queen.log_newest_visible_v1(p_pid, p_group, p_now) AS n;

@@ -1,4 +1,4 @@
--- The claim rule. Every pop calls log_claim_v2, which chooses the messages to deliver and writes
+-- The general claim rule. Every pop outside a round (see round.sql) calls log_claim_v2, which chooses the messages and writes
 -- the lease, or moves the cursor under autoAck. log_claimable_at_v1 decides whether and when a
 -- cursor can be claimed. A new reason to delay messages belongs there, and log_claim_scan_v1
 -- must stop taking such a cursor or queue for an ordinary one.
@@ -17,7 +17,7 @@
 -- the next offset. Its last column is TRUE if there is no such segment, that is a replay for one group, a message has
 -- failed, or maxDeliveries may apply.
 CREATE OR REPLACE FUNCTION queen.log_claim_scan_v1(
-    q queen.queues, p_group TEXT, p_pids UUID[], p_names TEXT[], p_from INTEGER, p_until INTEGER, p_skip_window BOOLEAN[], p_auto_ack BOOLEAN,
+    q queen.queues, p_group TEXT, p_pids UUID[], p_names TEXT[], p_from INTEGER, p_until INTEGER, p_skip_window BOOLEAN, p_auto_ack BOOLEAN,
     p_now TIMESTAMPTZ)
 RETURNS REFCURSOR
 LANGUAGE plpgsql VOLATILE
@@ -39,7 +39,7 @@ BEGIN
             FROM queen.log_consumers AS x
             WHERE x.partition_id = p.id AND x.consumer_group = p_group AND x.committed < p.last_offset
               AND (p.queue_id = v_ordinary AND x.worker_id IS NULL AND x.retry_at IS NULL AND x.halted_offset IS NULL
-                   OR queen.log_claimable_v1(q, p.queue_id, p.name, p.last_offset, x, p_skip_window[LEAST(u.ord, cardinality(p_skip_window))], p_now))
+                   OR queen.log_claimable_v1(q, p.queue_id, p.name, p.last_offset, x, p_skip_window, p_now))
             FOR UPDATE SKIP LOCKED) AS c ON TRUE
         LEFT JOIN LATERAL (
             SELECT g.base_offset, g.end_offset, g.created_at, g.clock_at, g.key_id, g.blob, g.only_group FROM queen.log_segments AS g
@@ -73,7 +73,7 @@ AS $$
 $$;
 
 -- Reports whether a lease is that of a pop with concurrent=true, for which brokers make a UUID of version 8.
--- The flag is in the id because the released pop procedures have no parameter for it.
+-- The previous release says so in no other way, and its leases outlive an upgrade, so a column could not replace this test.
 CREATE OR REPLACE FUNCTION queen.log_concurrent_lease_v1(p_worker TEXT)
 RETURNS BOOLEAN
 LANGUAGE sql IMMUTABLE
@@ -81,18 +81,16 @@ AS $$
     SELECT p_worker LIKE '________-____-8___-____-____________'
 $$;
 
--- Leases the batches of a claim, or commits them under autoAck, and returns their number. The arrays up to
--- p_limited are indexed by candidate, and the next two by request. The cursors are locked, so they keep their
--- ctids. p_apart means that each batch has a response of its own.
+-- Leases the batches of a claim, or commits them under autoAck, and returns their number. The arrays are
+-- indexed by candidate. The cursors are locked, so they keep their ctids. p_apart means that there is only one batch.
 CREATE OR REPLACE FUNCTION queen.log_claim_lease_v2(
     p_cursors TID[], p_first BIGINT[], p_last BIGINT[], p_taken INTEGER[], p_attempt INTEGER[], p_queue_seconds INTEGER[], p_conflated BOOLEAN[],
-    p_limited TIMESTAMPTZ[], p_workers TEXT[], p_seconds INTEGER[], p_apart BOOLEAN, p_auto_ack BOOLEAN, p_now TIMESTAMPTZ)
+    p_limited TIMESTAMPTZ[], p_worker TEXT, p_seconds INTEGER, p_apart BOOLEAN, p_auto_ack BOOLEAN, p_now TIMESTAMPTZ)
 RETURNS INTEGER
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-    v_requests INTEGER := cardinality(p_workers);
-    v_written  INTEGER;
+    v_written INTEGER;
 BEGIN
     IF p_auto_ack THEN
         UPDATE queen.log_consumers AS c
@@ -105,14 +103,13 @@ BEGIN
         WHERE c.ctid = p_cursors[i];
     ELSE
         UPDATE queen.log_consumers AS c
-        SET worker_id = p_workers[LEAST(i, v_requests)], batch_end = p_last[i], delivered_end = GREATEST(c.delivered_end, p_last[i]), lease_acquired_at = p_now,
-            lease_expires_at = p_now + make_interval(secs => CASE WHEN p_seconds[LEAST(i, v_requests)] > 0 THEN p_seconds[LEAST(i, v_requests)]
-                                                                  WHEN p_queue_seconds[i] > 0 THEN p_queue_seconds[i] ELSE 60 END),
+        SET worker_id = p_worker, batch_end = p_last[i], delivered_end = GREATEST(c.delivered_end, p_last[i]), lease_acquired_at = p_now,
+            lease_expires_at = p_now + make_interval(secs => CASE WHEN p_seconds > 0 THEN p_seconds WHEN p_queue_seconds[i] > 0 THEN p_queue_seconds[i] ELSE 60 END),
             attempt_offset = CASE WHEN p_conflated[i] THEN c.committed + 1 ELSE p_first[i] END, attempt_count = p_attempt[i],
             expiries = CASE WHEN p_attempt[i] > 1 THEN NULLIF(COALESCE(c.expiries, 0) + num_nonnulls(c.worker_id), 0) END,
             first_expiry_at = CASE WHEN p_attempt[i] > 1 THEN COALESCE(c.first_expiry_at, c.lease_expires_at) END,
             retry_at = NULL, failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL, conflated = p_conflated[i],
-            alone = p_apart AND p_taken[i] = 1 AND NOT queen.log_concurrent_lease_v1(p_workers[LEAST(i, v_requests)]),
+            alone = p_apart AND p_taken[i] = 1 AND NOT queen.log_concurrent_lease_v1(p_worker),
             superseded = queen.log_supersede_v1(c.superseded, c.worker_id), limited_until = p_limited[i],
             gaps = queen.log_gaps_after_v1(c.gaps, c.committed, p_first[i])
         FROM (SELECT generate_subscripts(p_cursors, 1)) AS u (i)
@@ -128,14 +125,11 @@ $$;
 -- queues, which costs a lookup. A candidate that cannot be claimed, or whose cursor another transaction has
 -- locked, is skipped.
 --
--- A request is one element of each of p_workers to p_skip_window. A single request takes from up to
--- p_max_partitions candidates (0 or less: all) until a budget is spent. Several requests are fused
--- pops, and each takes from the candidate at its own position.
---
--- With p_first_contact, a candidate in which the group has no cursor gets one, see log_pop_seed_v1.
+-- The claim takes from up to p_max_partitions candidates until a budget is spent. A candidate in which the group
+-- has no cursor gets one, see log_pop_seed_v1.
 --
 -- With p_conflate, a group that conflates gets only the newest visible message of each partition. A
--- partition that maxDeliveries suspects delivers one message, and is the only one in its request.
+-- partition that maxDeliveries suspects delivers one message, and is the only one in its claim.
 --
 -- Rate limits shorten the batches. The claim ends at the first candidate for which the group's own limit allows nothing.
 --
@@ -144,27 +138,35 @@ $$;
 -- the position of the last candidate that was examined. Its r_given_up lists the partitions whose next
 -- message is given up and needs its dead letter, or is NULL.
 --
+-- r_blob is NULL for a segment that the caller has cached (p_known_*: partition, base offset and creation time), and
+-- only its first TOAST chunk is read. If the other blobs exceed p_max_stored, the claim is rolled back, see
+-- log_pop_reject_v1. The limit on decoded bytes does not cover them, because a slice is sent with its whole segment.
+--
 -- A batch ends before a segment whose encryption key the session lacks. If the claim takes nothing
 -- else, it raises QE002 (invariant encryption-in-sql).
 --
--- The caller pins the planner's settings as log_pop_list_v3 does. They keep the rows of the scans in index
+-- The caller pins the planner's settings as log_pop_list_v4 does. They keep the rows of the scans in index
 -- order under any statistics. The scans are fetched row by row, so nothing beyond the budgets is locked.
 CREATE OR REPLACE FUNCTION queen.log_claim_v2(
     p_queue          queen.queues,
     p_group          TEXT,
     p_pids           UUID[],
     p_names          TEXT[],
-    p_workers        TEXT[],    -- lease ids
-    p_budgets        INTEGER[], -- messages; at least one
-    p_max_bytes      BIGINT[],  -- decoded bytes; the first message is delivered whatever its size
-    p_lease_seconds  INTEGER[], -- 0 or less: the lease time of the queue
-    p_skip_window    BOOLEAN[], -- the caller has applied windowBuffer itself
+    p_skip_window    BOOLEAN, -- the caller has applied windowBuffer itself
+    p_worker         TEXT,    -- the lease id
+    p_budget         INTEGER, -- messages; at least one
+    p_max_bytes      BIGINT,  -- decoded bytes (0 or less: 16 MiB); the first message is delivered whatever its size
+    p_lease_seconds  INTEGER, -- 0 or less: the lease time of the queue
     p_auto_ack       BOOLEAN,
-    p_max_partitions INTEGER,
-    p_first_contact  BOOLEAN,
+    p_max_partitions INTEGER, -- 0 or less: all
     p_sub_mode       TEXT,
     p_sub_from       TEXT,
-    p_conflate       BOOLEAN
+    p_conflate       BOOLEAN,
+    p_asked          BOOLEAN, -- the policy of conflation while none is stored
+    p_known_pids     UUID[],
+    p_known_bases    BIGINT[],
+    p_known_times    TIMESTAMPTZ[],
+    p_max_stored     BIGINT   -- bytes; 0 or less: no limit
 )
 RETURNS TABLE (r_ord INTEGER, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGER,
                r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_blob BYTEA,
@@ -175,15 +177,15 @@ DECLARE
     v_active    BOOLEAN := queen.require_active_tenant_v1(p_queue.tenant_id);
     v_now       TIMESTAMPTZ := clock_timestamp();
     v_until     INTEGER := COALESCE(cardinality(p_pids), cardinality(p_names), 0); -- the last candidate to examine
-    v_fused     BOOLEAN := cardinality(p_workers) > 1;
     v_scan      REFCURSOR := queen.log_claim_scan_v1(p_queue, p_group, p_pids, p_names, 1, v_until, p_skip_window, p_auto_ack, v_now);
     v_contacted INTEGER; -- first contact has been tried up to this candidate
     v_given_up  UUID[];
     v_missing   TEXT; -- a key that the session lacks
     v_spent     JSONB; -- the messages taken under a limit of the group, by queue id
-    -- The current request: what is left of its budgets, and whether it has no message yet.
-    v_left      INTEGER := GREATEST(p_budgets[1], 1);
-    v_bytes     BIGINT := GREATEST(p_max_bytes[1], 1);
+    v_stored    BIGINT := 0; -- the bytes of the blobs
+    -- What is left of the budgets, and whether there is no message yet. The cap lets the product of two sizes fit a BIGINT.
+    v_left      INTEGER := GREATEST(p_budget, 1);
+    v_bytes     BIGINT := CASE WHEN p_max_bytes > 0 THEN LEAST(p_max_bytes, 2147483647) ELSE 16777216 END;
     v_empty     BOOLEAN := TRUE;
     -- The current candidate and segment, besides the columns of the result.
     v_queue_id  UUID;
@@ -217,11 +219,6 @@ BEGIN
         FETCH v_scan INTO r_ord, r_pid, v_queue_id, r_last_offset, v_cursor, v_first, r_attempt,
             r_base, r_msg_count, r_created_at, v_clock_at, v_key_id, r_blob, v_special;
         EXIT WHEN NOT FOUND;
-        IF v_fused THEN
-            v_left := GREATEST(p_budgets[r_ord], 1);
-            v_bytes := GREATEST(p_max_bytes[r_ord], 1);
-            v_empty := TRUE;
-        END IF;
         IF v_queue_id IS DISTINCT FROM p_queue.id AND v_cursor IS NOT NULL THEN -- never with p_names, which refer to p_queue
             SELECT * INTO p_queue FROM queen.queues AS q WHERE q.id = v_queue_id;
             v_active := queen.require_active_tenant_v1(p_queue.tenant_id);
@@ -232,14 +229,14 @@ BEGIN
         r_history := NULL;
         IF v_special OR p_conflate THEN
             IF v_cursor IS NULL THEN
-                CONTINUE WHEN p_first_contact IS NOT TRUE OR r_ord <= v_contacted;
+                CONTINUE WHEN r_ord <= v_contacted;
                 CONTINUE WHEN EXISTS (SELECT FROM queen.log_consumer_of_v1(r_pid, p_group));
                 v_contacted := queen.log_contact_candidates_v1(p_queue.id, p_group, p_pids, p_names, r_ord,
-                    CASE WHEN NOT v_fused THEN LEAST(NULLIF(GREATEST(p_max_partitions, 0), 0) - v_n, v_left) END, p_sub_mode, p_sub_from);
+                    LEAST(NULLIF(GREATEST(p_max_partitions, 0), 0) - v_n, v_left), p_sub_mode, p_sub_from);
                 v_action := 'updated';
             ELSE
                 SELECT * INTO v_action, v_conflated, v_first, r_attempt, r_base, r_msg_count, r_created_at, v_clock_at, v_key_id, r_blob
-                FROM queen.log_claim_start_v1(p_queue, r_pid, r_last_offset, p_group, p_auto_ack, p_conflate, v_now);
+                FROM queen.log_claim_start_v1(p_queue, r_pid, r_last_offset, p_group, p_auto_ack, p_conflate, p_asked, v_now);
                 CONTINUE WHEN NOT FOUND;
                 b_conflated[r_ord] := v_conflated;
                 r_last_offset := GREATEST(r_last_offset, r_base + r_msg_count - 1); -- it may have been pushed since the scan began
@@ -292,6 +289,13 @@ BEGIN
             END IF;
             v_bytes := v_bytes - v_cost;
             EXIT WHEN r_take = 0;
+            IF r_created_at = ANY (p_known_times) THEN
+                IF array_positions(p_known_times, r_created_at) && array_positions(p_known_pids, r_pid)
+                   AND array_positions(p_known_bases, r_base) && array_positions(p_known_pids, r_pid) THEN
+                    r_blob := NULL;
+                END IF;
+            END IF;
+            v_stored := v_stored + COALESCE(octet_length(r_blob), 0);
             RETURN NEXT;
             v_empty := FALSE;
             v_left := v_left - r_take;
@@ -307,7 +311,7 @@ BEGIN
             v_segments := NULL;
         END IF;
 
-        -- 4. Record the batch. A full request stops before the next fetch, which may lock another cursor.
+        -- 4. Record the batch. A full claim stops before the next fetch, which may lock another cursor.
         IF b_taken[r_ord] > 0 THEN
             v_n := v_n + 1;
             b_cursor[r_ord] := v_cursor;
@@ -321,20 +325,22 @@ BEGIN
                 END IF;
             END IF;
         END IF;
-        IF NOT (v_fused OR v_empty) AND (v_left = 0 OR v_bytes <= 0 OR v_n = p_max_partitions) THEN
+        IF NOT v_empty AND (v_left = 0 OR v_bytes <= 0 OR v_n = p_max_partitions) THEN
             v_until := array_upper(b_cursor, 1);
             EXIT;
         END IF;
     END LOOP;
     CLOSE v_scan;
 
-    IF v_n > 0 THEN
+    IF p_max_stored > 0 AND v_stored > p_max_stored THEN
+        PERFORM queen.log_pop_reject_v1(v_stored);
+    ELSIF v_n > 0 THEN
         IF v_spent IS NOT NULL THEN
             v_now := clock_timestamp(); -- the lease gets the same time, from which a refund counts
             PERFORM queen.log_spend_v1(p_group, v_spent, v_now);
         END IF;
         v_written := queen.log_claim_lease_v2(b_cursor, b_first, b_last, b_taken, b_attempt, b_seconds, b_conflated, b_limited,
-            p_workers, p_lease_seconds, v_fused OR v_n = 1, p_auto_ack, v_now);
+            p_worker, p_lease_seconds, v_n = 1, p_auto_ack, v_now);
         ASSERT v_written = v_n, 'QPOP a locked cursor has moved';
     ELSIF v_missing IS NOT NULL THEN
         PERFORM queen.require_key_v1(v_missing);

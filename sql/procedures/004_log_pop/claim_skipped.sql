@@ -67,7 +67,7 @@ BEGIN
 END
 $$;
 
--- Explains why a claim from these partitions was empty, as members for its meta:
+-- Explains why a claim from these partitions was empty, as members of its report:
 --   contended  a partition can be claimed or has no cursor yet, so another transaction held a lock
 --   dueUs      otherwise, the microseconds until the first of them can be claimed
 -- As above, a cursor with an expired lease is not contended, but due again shortly.

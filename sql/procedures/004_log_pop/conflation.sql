@@ -20,14 +20,6 @@ BEGIN
 END
 $$;
 
--- Returns the policy for the pop of this transaction: the stored one, else the one that it asks for.
-CREATE OR REPLACE FUNCTION queen.log_pop_conflates_v1(p_tenant UUID, p_queue_id UUID, p_group TEXT)
-RETURNS BOOLEAN
-LANGUAGE sql STABLE
-AS $$
-    SELECT COALESCE(queen.log_conflates_v1(p_tenant, p_queue_id, p_group), current_setting('queen.pop_asks_conflation', TRUE) = 'on', FALSE)
-$$;
-
 -- Stores the policy of a group that has no subscription to the queue. If another transaction is in the
 -- way, that one or the next pop stores it.
 CREATE OR REPLACE FUNCTION queen.log_store_conflation_v1(p_tenant UUID, p_queue_id UUID, p_group TEXT, p_conflation BOOLEAN)
@@ -60,47 +52,29 @@ BEGIN
 END
 $$;
 
--- Prepares the pop that follows in this transaction, and reports whether the group conflates on any
--- and on all of its queues. These are p_queue, or if that is NULL the queues with the labels. If there
--- is no such queue, both results are p_asked.
+-- Reports whether a group conflates on any and on all of the queues of a pop. These are p_queue, or if that
+-- is NULL the queues with the labels. Where no policy is stored, or if there is no such queue, p_asked applies.
 --
 -- A pop that registers the group stores the policy then. Any other pop passes p_store. If it asks for
--- conflation, its queue is created, so that the response states a stored policy.
---
--- If the group conflates anywhere, queen.pop_conflation is set to the limit on partitions for
--- log_pop_pack_v1: p_conflated_max if it conflates everywhere, else p_max.
-CREATE OR REPLACE FUNCTION queen.log_pop_conflation_v1(
-    p_tenant        UUID,
-    p_group         TEXT,
-    p_queue         TEXT,
-    p_namespace     TEXT,
-    p_task          TEXT,
-    p_asked         BOOLEAN,
-    p_store         BOOLEAN,
-    p_auto_ack      BOOLEAN,
-    p_max           INTEGER,
-    p_conflated_max INTEGER,
-    OUT r_any       BOOLEAN,
-    OUT r_all       BOOLEAN
-)
+-- conflation and has not waited, its queue is created, so that the response states a stored policy.
+CREATE OR REPLACE FUNCTION queen.log_pop_conflation_v2(
+    p_tenant UUID, p_group TEXT, p_queue TEXT, p_namespace TEXT, p_task TEXT, p_asked BOOLEAN, p_store BOOLEAN, p_auto_ack BOOLEAN,
+    p_waited BOOLEAN, OUT r_any BOOLEAN, OUT r_all BOOLEAN)
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
     v_queue UUID;
 BEGIN
-    IF p_asked THEN
-        PERFORM set_config('queen.pop_asks_conflation', 'on', TRUE);
-    END IF;
     IF p_queue IS NULL THEN
         SELECT bool_or(x.conflates), bool_and(x.conflates) INTO r_any, r_all
-        FROM (SELECT queen.log_pop_conflates_v1(p_tenant, q.id, p_group) AS conflates FROM queen.queues AS q
+        FROM (SELECT COALESCE(queen.log_conflates_v1(p_tenant, q.id, p_group), p_asked) AS conflates FROM queen.queues AS q
               WHERE q.tenant_id = p_tenant AND (p_namespace = '' OR q.namespace = p_namespace) AND (p_task = '' OR q.task = p_task)
               OFFSET 0) AS x;
     ELSE
         SELECT q.id, queen.log_conflates_v1(p_tenant, q.id, p_group) INTO v_queue, r_any
         FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
         IF r_any IS NULL AND p_store THEN
-            IF v_queue IS NULL AND p_asked AND NOT queen.log_pop_waited_v1() THEN
+            IF v_queue IS NULL AND p_asked AND NOT p_waited THEN
                 PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], '{}');
                 v_queue := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
             END IF;
@@ -110,11 +84,8 @@ BEGIN
     END IF;
     r_any := COALESCE(r_any, p_asked);
     r_all := COALESCE(r_all, r_any);
-    IF r_any THEN
-        IF p_auto_ack THEN
-            PERFORM queen.log_reject_auto_ack_v1();
-        END IF;
-        PERFORM set_config('queen.pop_conflation', CASE WHEN r_all THEN p_conflated_max ELSE p_max END::text, TRUE);
+    IF r_any AND p_auto_ack THEN
+        PERFORM queen.log_reject_auto_ack_v1();
     END IF;
 END
 $$;

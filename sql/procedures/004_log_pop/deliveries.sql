@@ -85,7 +85,7 @@ BEGIN
 END
 $$;
 
--- Describes the given-up messages of the partitions that a claim reported, as a member for its meta.
+-- Describes the given-up messages of the partitions that a claim reported, as a member of its report.
 CREATE OR REPLACE FUNCTION queen.log_given_up_v1(p_pids UUID[], p_group TEXT)
 RETURNS JSONB
 LANGUAGE plpgsql VOLATILE

@@ -151,8 +151,9 @@ $$;
 -- Exactly one concurrent caller registers. The others do not wait. They continue with the partitions
 -- that have cursors and cannot create any until the registration commits, so every cursor agrees with
 -- the record. The record is read after the lock, in a statement that sees the previous holder's commit.
+-- p_asked becomes the group's policy of conflation, unless one is stored.
 CREATE OR REPLACE FUNCTION queen.log_subscribe_v1(
-    p_tenant UUID, p_queue_id UUID, p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT, p_tail BOOLEAN)
+    p_tenant UUID, p_queue_id UUID, p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT, p_tail BOOLEAN, p_asked BOOLEAN DEFAULT FALSE)
 RETURNS BOOLEAN
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -188,7 +189,7 @@ BEGIN
     INSERT INTO queen.consumer_groups_metadata
         (tenant_id, consumer_group, queue_id, subscription_mode, subscription_timestamp, seed_page, seed_from, conflation)
     VALUES (p_tenant, p_group, p_queue_id, v_mode, v_at, CASE WHEN v_paged THEN 0 END, CASE WHEN v_paged THEN v_at END,
-            queen.log_pop_conflates_v1(p_tenant, p_queue_id, p_group))
+            COALESCE(queen.log_conflates_v1(p_tenant, p_queue_id, p_group), p_asked))
     ON CONFLICT DO NOTHING;
     IF FOUND AND NOT v_paged THEN
         PERFORM queen.log_seed_lanes_v1(v_pids, p_group, v_at, v_mode = 'new' AND v_tail);

@@ -1,4 +1,4 @@
--- Pops of partitions that the broker names from its hot list.
+-- Pops of partitions that the broker names from its hot list. log_claim_v2 decides what they get.
 --
 -- Locks: those of log_claim_v2.
 
@@ -29,8 +29,8 @@ BEGIN
 END
 $$;
 
--- Claims from candidates of the broker's hot list, and returns the slices of log_claim_v2, whose parameters it
--- has up to p_sub_from. It creates no queue, registers no group and moves no watermark. If there is something
+-- Claims from candidates of the broker's hot list, and returns the slices of log_claim_v2, which describes most
+-- of the parameters. It creates no queue, registers no group and moves no watermark. If there is something
 -- to report, a final row has only r_report (see log_pop_report_v1 and log_limit_report_v1). The r_report of a slice is its r_history.
 --
 -- p_pids is NULL, or has an element for each of p_partitions: its id if the broker knows that, else NULL.
@@ -39,34 +39,12 @@ $$;
 -- Nothing is examined for an unregistered group that conflates or asks to, because the wildcard pop must
 -- store the policy first.
 --
--- r_blob is NULL for a segment that the caller has cached (p_known_*). If the other blobs exceed
--- p_max_stored bytes (0 or less: no limit), the claim is rolled back, see log_pop_reject_v1.
---
 -- work_mem is large enough for the largest response, which would otherwise spill to a file.
-CREATE OR REPLACE FUNCTION queen.log_pop_list_v3(
-    p_tenant         UUID,
-    p_queue          TEXT,
-    p_group          TEXT,
-    p_partitions     TEXT[],
-    p_workers        TEXT[],
-    p_budgets        INTEGER[],
-    p_max_bytes      BIGINT[],
-    p_lease_seconds  INTEGER[],
-    p_skip_window    BOOLEAN[],
-    p_auto_ack       BOOLEAN,
-    p_max_partitions INTEGER,
-    p_first_contact  BOOLEAN,
-    p_sub_mode       TEXT,
-    p_sub_from       TEXT,
-    p_fused          BOOLEAN, -- unused; generation 8 passes it
-    p_conflated_max  INTEGER,
-    p_asked          BOOLEAN, -- the request asks for conflation
-    p_known_pids     UUID[],
-    p_known_bases    BIGINT[],
-    p_known_times    TIMESTAMPTZ[],
-    p_max_stored     BIGINT,
-    p_pids           UUID[] DEFAULT NULL
-)
+CREATE OR REPLACE FUNCTION queen.log_pop_list_v4(
+    p_tenant UUID, p_group TEXT, p_worker TEXT, p_budget INTEGER, p_max_bytes BIGINT, p_lease_seconds INTEGER, p_auto_ack BOOLEAN,
+    p_max_partitions INTEGER, p_sub_mode TEXT, p_sub_from TEXT, p_conflated_max INTEGER, p_asked BOOLEAN,
+    p_known_pids UUID[], p_known_bases BIGINT[], p_known_times TIMESTAMPTZ[], p_max_stored BIGINT,
+    p_queue TEXT, p_partitions TEXT[], p_pids UUID[], p_skip_window BOOLEAN)
 RETURNS TABLE (r_ord INTEGER, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGER,
                r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_blob BYTEA,
                r_report JSONB)
@@ -83,7 +61,6 @@ DECLARE
     v_conflated BOOLEAN;
     v_served    INTEGER[];
     v_given_up  UUID[];
-    v_stored    BIGINT := 0;
 BEGIN
     -- conflation is NULL if the group is not registered.
     SELECT q AS queue, (
@@ -106,26 +83,16 @@ BEGIN
     END IF;
 
     FOR r_ord, r_pid, r_last_offset, r_attempt, r_base, r_start_idx, r_take, r_msg_count, r_created_at, r_blob, v_given_up, r_report IN
-        SELECT * FROM queen.log_claim_v2(v_found.queue, p_group, p_pids, p_partitions, p_workers, p_budgets, p_max_bytes, p_lease_seconds,
-            p_skip_window, p_auto_ack, p_max_partitions, p_first_contact, p_sub_mode, p_sub_from, v_conflated)
+        SELECT * FROM queen.log_claim_v2(v_found.queue, p_group, p_pids, p_partitions, p_skip_window, p_worker, p_budget, p_max_bytes, p_lease_seconds,
+            p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from, v_conflated, FALSE, p_known_pids, p_known_bases, p_known_times, p_max_stored)
     LOOP
         EXIT WHEN r_pid IS NULL;
-        IF r_created_at = ANY (p_known_times) THEN
-            IF array_positions(p_known_times, r_created_at) && array_positions(p_known_pids, r_pid)
-               AND array_positions(p_known_bases, r_base) && array_positions(p_known_pids, r_pid) THEN
-                r_blob := NULL;
-            END IF;
-        END IF;
-        v_stored := v_stored + COALESCE(octet_length(r_blob), 0);
         v_served := array_append(v_served, r_ord);
         RETURN NEXT;
     END LOOP;
 
-    IF p_max_stored > 0 AND v_stored > p_max_stored THEN
-        PERFORM queen.log_pop_reject_v1(v_stored);
-    END IF;
     IF r_pid IS NULL OR v_found.conflation IS NOT FALSE OR (v_found.queue).has_pauses THEN
-        r_report := queen.log_pop_report_v1((v_found.queue).id, p_group, p_partitions, p_skip_window[1], v_found.conflation IS NULL, v_conflated,
+        r_report := queen.log_pop_report_v1((v_found.queue).id, p_group, p_partitions, p_skip_window, v_found.conflation IS NULL, v_conflated,
             CASE WHEN r_pid IS NULL THEN r_ord END, v_served, v_given_up);
         IF (v_found.queue).has_pauses THEN
             r_report := r_report || queen.log_limit_report_v1((v_found.queue).id, p_group);

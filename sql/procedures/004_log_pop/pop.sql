@@ -1,5 +1,15 @@
 -- Pop: claiming batches of messages for a consumer group. This file has the shared helpers.
 --
+-- Two functions decide what a pop gets and write its lease (invariant one-claim-rule):
+--
+--   log_pop_round_v1   round.sql   the ordinary cursors of many groups at once
+--   log_claim_v2       claim.sql   any cursor of one group
+--
+-- Brokers reach the second through two functions, which only supply its candidates and return the same rows:
+--
+--   log_pop_list_v4    list.sql    the broker names the candidates
+--   log_pop_search_v1  search.sql  the database finds them, by a partition's name, in a queue or by labels
+--
 -- Locks: a pop never waits for another transaction, so it may visit partitions in any order.
 --
 --   log_consumers rows           FOR UPDATE SKIP LOCKED
@@ -60,27 +70,6 @@ BEGIN
 END
 $$;
 
--- Returns the limit on the decoded bytes of one response: the transaction setting queen.pop_max_bytes
--- if that is a positive number, else 16 MiB. The cap of 2 GiB - 1 lets the product of two such numbers
--- fit a BIGINT.
-CREATE OR REPLACE FUNCTION queen.log_pop_max_bytes()
-RETURNS BIGINT
-LANGUAGE sql STABLE
-AS $$
-    SELECT CASE WHEN current_setting('queen.pop_max_bytes', TRUE) ~ '^0*[1-9][0-9]{0,17}$'
-                THEN LEAST(current_setting('queen.pop_max_bytes', TRUE)::bigint, 2147483647)
-                ELSE 16777216 END
-$$;
-
--- Reports whether this transaction is a later attempt of a waiting pop. The first attempt has created the queue, so
--- a queue that is missing now was deleted, and must not come back without its options.
-CREATE OR REPLACE FUNCTION queen.log_pop_waited_v1()
-RETURNS BOOLEAN
-LANGUAGE sql STABLE
-AS $$
-    SELECT (current_setting('queen.pop_waited', TRUE) = 'on') IS TRUE
-$$;
-
 -- Rolls back a claim whose segments do not fit the caller's memory. DETAIL carries their size.
 CREATE OR REPLACE FUNCTION queen.log_pop_reject_v1(p_bytes BIGINT)
 RETURNS BYTEA[]
@@ -90,16 +79,6 @@ BEGIN
     RAISE EXCEPTION 'QPOP claim rolled back: the broker repeats it once it has memory for its segments'
         USING ERRCODE = 'QP001', DETAIL = p_bytes::text;
 END
-$$;
-
--- Returns the blobs of a claim, or raises if they exceed p_max bytes (0 or less: no limit). The limit on
--- decoded bytes does not cover them, because a slice is sent with its whole segment. The body is a
--- single expression, so that the planner inlines it.
-CREATE OR REPLACE FUNCTION queen.log_pop_fit_v1(p_blobs BYTEA[], p_max BIGINT)
-RETURNS BYTEA[]
-LANGUAGE sql VOLATILE
-AS $$
-    SELECT CASE WHEN p_max > 0 AND pg_column_size(p_blobs) > p_max THEN queen.log_pop_reject_v1(pg_column_size(p_blobs)) ELSE p_blobs END
 $$;
 
 CREATE OR REPLACE FUNCTION queen.log_partition_id_v1(p_tenant UUID, p_queue TEXT, p_partition TEXT)

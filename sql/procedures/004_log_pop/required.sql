@@ -1,6 +1,44 @@
--- The pops that Queen keeps from the original Queen, as wrappers. No service calls them.
+-- The pops that Queen keeps from the original Queen, as wrappers. No service of this release calls them.
 --
 -- Locks: those of the functions that they call.
+
+-- Returns the result of log_pop_search_v1 in the binary format. meta has the final report, and lists the partitions in
+-- the order of delivery, each with its name, id, queue, deliveryAttempt, segments (seq is the base offset) and the members
+-- of log_claim_history_v1. blobs has the stored segments in the same order.
+--
+-- Only brokers of the previous release make the transaction settings, see log_pop_conflation_v1.
+CREATE OR REPLACE FUNCTION queen.log_pop_pack_v1(
+    p_tenant UUID, p_queue TEXT, p_partition TEXT, p_namespace TEXT, p_task TEXT, p_group TEXT, p_budget INTEGER, p_lease_seconds INTEGER,
+    p_worker TEXT, p_auto_ack BOOLEAN, p_max_partitions INTEGER, p_sub_mode TEXT, p_sub_from TEXT,
+    p_known_pids UUID[] DEFAULT NULL, p_known_bases BIGINT[] DEFAULT NULL, p_known_times TIMESTAMPTZ[] DEFAULT NULL)
+RETURNS TABLE (meta JSONB, blobs BYTEA[])
+LANGUAGE plpgsql VOLATILE
+SET jit = off
+SET work_mem = '64MB' -- as in log_pop_search_v1
+AS $$
+BEGIN
+    RETURN QUERY
+    WITH claim AS MATERIALIZED (
+        SELECT * FROM queen.log_pop_search_v1(
+            p_tenant, p_group, p_worker, p_budget, NULLIF(current_setting('queen.pop_max_bytes', TRUE), '')::bigint, p_lease_seconds, p_auto_ack,
+            p_max_partitions, p_sub_mode, p_sub_from, NULLIF(current_setting('queen.pop_conflation', TRUE), '')::int,
+            (current_setting('queen.pop_asks_conflation', TRUE) = 'true') IS TRUE, p_known_pids, p_known_bases, p_known_times, 0,
+            p_queue, p_partition, COALESCE(p_namespace, ''), COALESCE(p_task, ''), (current_setting('queen.pop_waited', TRUE) = 'on') IS TRUE)
+    ), parts AS (
+        SELECT c.r_ord, (array_agg(c.r_report ORDER BY c.r_base))[1] || jsonb_build_object(
+                   'partitionId', c.r_pid, 'deliveryAttempt', c.r_attempt,
+                   'segments', jsonb_agg(jsonb_build_object(
+                       'seq', c.r_base, 'startOff', c.r_start_idx, 'take', c.r_take, 'msgCount', c.r_msg_count,
+                       'createdAt', queen.iso_us_v1(c.r_created_at)) ORDER BY c.r_base)) AS part
+        FROM claim AS c
+        WHERE c.r_pid IS NOT NULL
+        GROUP BY c.r_ord, c.r_pid, c.r_attempt
+    )
+    SELECT r.r_report || jsonb_build_object('partitions', COALESCE((SELECT jsonb_agg(l.part ORDER BY l.r_ord) FROM parts AS l), '[]')),
+           ARRAY(SELECT c.r_blob FROM claim AS c WHERE c.r_pid IS NOT NULL ORDER BY c.r_ord, c.r_base)
+    FROM claim AS r WHERE r.r_pid IS NULL;
+END
+$$;
 
 -- Merges meta and blobs into one document, with each blob in base64. It removes the MIME line breaks
 -- that encode() inserts.
@@ -49,8 +87,8 @@ BEGIN
     SELECT c.r_base, c.r_start_idx, c.r_take, c.r_msg_count, c.r_created_at, c.r_blob
     FROM queen.log_claim_v2(
         (SELECT q FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue), p_group,
-        ARRAY[queen.log_partition_id_v1(p_tenant, p_queue, p_partition)], NULL, ARRAY[p_worker], ARRAY[p_budget],
-        ARRAY[queen.log_pop_max_bytes()], ARRAY[p_lease_seconds], ARRAY[p_skip_window_debounce], p_auto_ack, 1, TRUE, p_sub_mode, p_sub_from, FALSE) AS c
+        ARRAY[queen.log_partition_id_v1(p_tenant, p_queue, p_partition)], NULL, p_skip_window_debounce, p_worker, p_budget, 0,
+        p_lease_seconds, p_auto_ack, 1, p_sub_mode, p_sub_from, FALSE, FALSE, NULL, NULL, NULL, 0) AS c
     WHERE c.r_pid IS NOT NULL
     ORDER BY c.r_base;
 END
@@ -77,13 +115,25 @@ DECLARE
     v_partition JSONB;
 BEGIN
     SELECT queen.log_pop_inline_v1(x.meta, x.blobs) -> 'partitions' -> 0 INTO v_partition
-    FROM queen.log_pop_specific_bin_v1(p_queue, p_partition, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack,
-                                       p_sub_mode, p_sub_from, p_tenant) AS x;
+    FROM queen.log_pop_pack_v1(p_tenant, COALESCE(p_queue, ''), COALESCE(p_partition, ''), NULL, NULL, p_group, p_budget, p_lease_seconds, p_worker,
+                               p_auto_ack, 1, p_sub_mode, p_sub_from) AS x;
     RETURN jsonb_build_object(
         'segments', COALESCE(v_partition -> 'segments', '[]'),
         'partitionId', COALESCE(v_partition ->> 'partitionId', queen.log_partition_id_v1(p_tenant, p_queue, p_partition)::text, ''),
         'deliveryAttempt', COALESCE(v_partition -> 'deliveryAttempt', '1'));
 END
+$$;
+
+-- Pops from any partitions of a queue.
+CREATE OR REPLACE FUNCTION queen.log_pop_wildcard_bin_v1(
+    p_queue TEXT, p_group TEXT, p_budget INTEGER, p_lease_seconds INTEGER, p_worker TEXT, p_auto_ack BOOLEAN, p_max_partitions INTEGER,
+    p_sub_mode TEXT, p_sub_from TEXT, p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
+RETURNS TABLE (meta JSONB, blobs BYTEA[])
+LANGUAGE sql VOLATILE
+SET work_mem = '64MB'
+AS $$
+    SELECT * FROM queen.log_pop_pack_v1(
+        p_tenant, COALESCE(p_queue, ''), NULL, NULL, NULL, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from)
 $$;
 
 -- Returns log_pop_wildcard_bin_v1 as one JSON document.
@@ -108,7 +158,7 @@ BEGIN
 END
 $$;
 
--- Returns log_pop_discover_bin_v1 as one JSON document.
+-- Returns the pop of the queues with some labels as one JSON document.
 CREATE OR REPLACE FUNCTION queen.log_pop_discover_wire_v1(
     p_namespace      TEXT,
     p_task           TEXT,
@@ -126,13 +176,13 @@ RETURNS JSONB
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-    RETURN (SELECT queen.log_pop_inline_v1(x.meta, x.blobs) FROM queen.log_pop_discover_bin_v1(
-        p_namespace, p_task, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from,
-        p_tenant) AS x);
+    RETURN (SELECT queen.log_pop_inline_v1(x.meta, x.blobs) FROM queen.log_pop_pack_v1(
+        p_tenant, NULL, NULL, p_namespace, p_task, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions,
+        p_sub_mode, p_sub_from) AS x);
 END
 $$;
 
--- Returns the result of log_pop_list_v3 as JSON. It ignores repeated and NULL candidates. meta and blobs
+-- Returns the result of log_pop_list_v4 as JSON. It ignores repeated and NULL candidates. meta and blobs
 -- are as in log_pop_pack_v1. A blob is NULL if p_known_* have its partition and creation time.
 --
 -- states has an element for each candidate that was examined: took (with lastOff), empty, or leased
@@ -170,10 +220,9 @@ DECLARE
 BEGIN
     RETURN QUERY
     WITH claim AS MATERIALIZED (
-        SELECT * FROM queen.log_pop_list_v3(
-            p_tenant, p_queue, p_group, v_names, ARRAY[p_worker], ARRAY[p_budget],
-            ARRAY[CASE WHEN p_max_bytes > 0 THEN LEAST(p_max_bytes, 2147483647) ELSE queen.log_pop_max_bytes() END], ARRAY[p_lease_seconds],
-            ARRAY[p_skip_window], p_auto_ack, p_max_partitions, TRUE, p_sub_mode, p_sub_from, FALSE, p_conflated_max, p_asked, NULL, NULL, NULL, 0)
+        SELECT * FROM queen.log_pop_list_v4(
+            p_tenant, p_group, p_worker, p_budget, p_max_bytes, p_lease_seconds, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from,
+            p_conflated_max, p_asked, NULL, NULL, NULL, 0, p_queue, v_names, NULL, p_skip_window)
     ), report AS (
         SELECT COALESCE((SELECT c.r_report FROM claim AS c WHERE c.r_pid IS NULL), '{}') AS doc
     ), served AS (

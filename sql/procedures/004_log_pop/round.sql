@@ -1,6 +1,7 @@
--- The claims of a round: one statement for the pops of any queues and groups.
+-- The claim rule of a round: one statement for the pops of any queues and groups. claim.sql has the general rule. This
+-- second one exists because a call of that for each pop would take several statements each.
 --
--- It serves only ordinary cursors of groups without a pause or a limit, and then with the same result as log_pop_list_v3
+-- It serves only ordinary cursors of groups without a pause or a limit, and then with the same result as log_pop_list_v4
 -- (invariant one-claim-rule). It shares its transaction with pushes and acks, so it leaves every other request
 -- to that function instead of raising an error.
 --

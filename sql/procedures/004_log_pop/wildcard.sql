@@ -1,6 +1,6 @@
--- Wildcard and discovery pops, for which the database chooses the candidate partitions.
+-- Finds the candidates of wildcard and discovery pops, for log_pop_search_v1. Nothing here claims.
 --
--- Locks: those of log_subscribe_v1 and log_claim_v2, then consumer_watermarks rows FOR UPDATE SKIP
+-- Locks: those of log_subscribe_v1, and after those of the claim consumer_watermarks rows FOR UPDATE SKIP
 -- LOCKED. The queue of a new watermark is locked FOR SHARE SKIP LOCKED. FOR KEY SHARE would not do: on a
 -- row that was just updated it waits for the holder of the new version, which may be a deletion that
 -- is waiting for this pop's cursors.
@@ -73,188 +73,121 @@ BEGIN
 END
 $$;
 
--- Pops from any partitions of some queues. The candidates are a random sample, so that competing
+-- Returns up to p_size candidates from some queues. They are a random sample, so that competing
 -- consumers spread out, of the partitions written since the watermark. Two minutes of slack cover
--- pushes that commit late. Queues with a higher priority come first. The sample is only a hint; log_claim_v2 decides.
--- If a full sample yields nothing, a much larger one is tried, so that many delayed or empty
--- partitions cannot hide a few that are due. Held partitions are never sampled, so dueUs of an empty
--- result is lowered to the next end of a hold.
---
--- p_create is passed to log_pop_empty_scan_v1. meta has seeding while pages of cursors are pending.
-CREATE OR REPLACE FUNCTION queen.log_pop_queues_v1(
-    p_queue_ids     UUID[],
-    p_group         TEXT,
-    p_budget        INTEGER,
-    p_lease_seconds INTEGER,
-    p_worker        TEXT,
-    p_auto_ack      BOOLEAN,
-    p_max           INTEGER,
-    p_sub_mode      TEXT,
-    p_sub_from      TEXT,
-    p_create        BOOLEAN,
-    OUT meta        JSONB,
-    OUT blobs       BYTEA[]
+-- pushes that commit late. Queues with a higher priority come first. Held partitions are never sampled.
+CREATE OR REPLACE FUNCTION queen.log_pop_sample_v1(
+    p_queue_ids    UUID[],
+    p_group        TEXT,
+    p_size         INTEGER,
+    p_now          TIMESTAMPTZ,
+    OUT r_pids     UUID[],
+    OUT r_open     UUID[],      -- the queues in which the group is not paused as a whole
+    OUT r_since    TIMESTAMPTZ, -- this and the next are the least of log_search_scope_v1
+    OUT r_verified TIMESTAMPTZ,
+    OUT r_seeding  BOOLEAN      -- pages of cursors are pending
 )
 LANGUAGE plpgsql VOLATILE
 SET jit = off
 AS $$
 DECLARE
-    c_sample_max CONSTANT INTEGER := 4096;
-    v_sample     INTEGER := CASE WHEN COALESCE(p_max, 0) <= 0 OR p_max >= 128 THEN 1024 ELSE GREATEST(4 * p_max, 64) END;
-    v_now        TIMESTAMPTZ := clock_timestamp();
-    v_since      TIMESTAMPTZ;
-    v_verified   TIMESTAMPTZ;
-    v_open       UUID[]; -- the queues in which the group is not paused as a whole
-    v_pauses     BOOLEAN;
-    v_ranked     BOOLEAN; -- the priorities differ
-    v_due_us     BIGINT;
-    v_candidates UUID[];
-    v_seeding    TIMESTAMPTZ[] := ARRAY(SELECT queen.log_seeding_from_v1(q.id, p_group) FROM unnest(p_queue_ids) AS q (id));
+    v_pauses  BOOLEAN;
+    v_ranked  BOOLEAN; -- the priorities differ
+    v_seeding TIMESTAMPTZ[] := ARRAY(SELECT queen.log_seeding_from_v1(q.id, p_group) FROM unnest(p_queue_ids) AS q (id));
 BEGIN
     SELECT array_agg(u.id), min(s.r_since), min(s.r_verified), bool_or(s.r_pauses), min(q.priority) < max(q.priority)
-    INTO v_open, v_since, v_verified, v_pauses, v_ranked
+    INTO r_open, r_since, r_verified, v_pauses, v_ranked
     FROM unnest(p_queue_ids) AS u (id)
     CROSS JOIN LATERAL (SELECT x.has_pauses, x.priority FROM queen.queues AS x WHERE x.id = u.id OFFSET 0) AS q
-    CROSS JOIN LATERAL queen.log_search_scope_v1(u.id, q.has_pauses, p_group, v_now) AS s;
+    CROSS JOIN LATERAL queen.log_search_scope_v1(u.id, q.has_pauses, p_group, p_now) AS s;
 
-    LOOP
-        v_candidates := ARRAY(
-            SELECT p.id
-            FROM queen.log_partitions AS p
-            LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-            WHERE p.queue_id = ANY (v_open)
-              AND queen.log_written_since_v1(p.last_write_at, p.written_at, v_since - interval '2 minutes')
-              AND COALESCE(p.last_offset > c.committed, queen.log_worth_contact_v1(
-                      p.id, p.log_start, p.last_offset, p.last_write_at, v_seeding[array_position(p_queue_ids, p.queue_id)]))
-              AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < v_now)
-              AND (queen.log_held_until_v1(p.queue_id, v_pauses, p_group, p.name, c) > v_now) IS NOT TRUE
-            ORDER BY CASE WHEN v_ranked THEN (SELECT q.priority FROM queen.queues AS q WHERE q.id = p.queue_id) END DESC, random()
-            LIMIT v_sample);
-        SELECT x.meta, x.blobs INTO meta, blobs FROM queen.log_pop_pack_v1(
-            v_candidates, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max, p_sub_mode, p_sub_from, NULL, NULL, NULL) AS x;
-        EXIT WHEN blobs <> '{}' OR meta ? 'contended' OR cardinality(v_candidates) < v_sample OR v_sample = c_sample_max;
-        v_sample := c_sample_max;
-    END LOOP;
-
-    IF array_remove(v_seeding, NULL) <> '{}' THEN
-        meta := meta || '{"seeding": true}';
-    ELSIF blobs = '{}' AND NOT meta ? 'contended' AND v_verified <= v_now - interval '30 seconds' THEN
-        PERFORM queen.log_pop_empty_scan_v1(v_open, p_group, v_since, v_now, p_create);
-    END IF;
-    IF blobs = '{}' AND NOT meta ? 'contended' THEN
-        v_due_us := LEAST(queen.log_next_hold_end_v1(p_queue_ids, p_group, v_now), (meta ->> 'dueUs')::bigint);
-        meta := meta || jsonb_strip_nulls(jsonb_build_object('dueUs', v_due_us));
-    END IF;
+    r_seeding := array_remove(v_seeding, NULL) <> '{}';
+    r_pids := ARRAY(
+        SELECT p.id
+        FROM queen.log_partitions AS p
+        LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+        WHERE p.queue_id = ANY (r_open)
+          AND queen.log_written_since_v1(p.last_write_at, p.written_at, r_since - interval '2 minutes')
+          AND COALESCE(p.last_offset > c.committed, queen.log_worth_contact_v1(
+                  p.id, p.log_start, p.last_offset, p.last_write_at, v_seeding[array_position(p_queue_ids, p.queue_id)]))
+          AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < p_now)
+          AND (queen.log_held_until_v1(p.queue_id, v_pauses, p_group, p.name, c) > p_now) IS NOT TRUE
+        ORDER BY CASE WHEN v_ranked THEN (SELECT q.priority FROM queen.queues AS q WHERE q.id = p.queue_id) END DESC, random()
+        LIMIT p_size);
 END
 $$;
 
--- Pops from a queue, after creating the queue and registering the group if necessary. meta has
--- unregistered if another transaction prevented the registration, or if the queue was deleted while the pop
--- waited. The mode 'registered' creates neither.
-CREATE OR REPLACE FUNCTION queen.log_pop_wildcard_bin_v1(
-    p_queue          TEXT,
-    p_group          TEXT,
-    p_budget         INTEGER,
-    p_lease_seconds  INTEGER,
-    p_worker         TEXT,
-    p_auto_ack       BOOLEAN,
-    p_max_partitions INTEGER,
-    p_sub_mode       TEXT,
-    p_sub_from       TEXT,
-    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS TABLE (meta JSONB, blobs BYTEA[])
+-- Returns the queue of a wildcard pop, or NULL if there is nothing to search, after creating it and registering the
+-- group if necessary. r_unregistered means that another transaction prevented the registration, or that the queue
+-- was deleted while the pop waited. The mode 'registered' creates neither.
+CREATE OR REPLACE FUNCTION queen.log_pop_queue_v1(
+    p_tenant UUID, p_queue TEXT, p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT, p_asked BOOLEAN, p_waited BOOLEAN,
+    OUT r_queue_ids UUID[], OUT r_unregistered BOOLEAN)
 LANGUAGE plpgsql VOLATILE
-SET work_mem = '64MB' -- so that the largest result needs no temporary file, which a full disk would reject
 AS $$
 DECLARE
     v_queue UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
-    v_extra JSONB := '{}';
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
-    IF v_queue IS NULL AND queen.log_pop_waited_v1() THEN
-        RETURN QUERY SELECT '{"partitions": [], "unregistered": true}'::jsonb, '{}'::bytea[];
+    IF v_queue IS NULL AND p_waited THEN
+        r_unregistered := TRUE;
         RETURN;
     ELSIF v_queue IS NULL AND p_queue <> '' AND p_sub_mode IS DISTINCT FROM 'registered' THEN
         PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], '{}');
         v_queue := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
     END IF;
     IF NOT queen.log_group_known_v1(p_tenant, v_queue, p_group) THEN
-        IF NOT queen.log_subscribe_v1(p_tenant, v_queue, p_group, p_sub_mode, p_sub_from, FALSE) THEN
-            RETURN QUERY SELECT '{"partitions": []}'::jsonb, '{}'::bytea[];
+        IF NOT queen.log_subscribe_v1(p_tenant, v_queue, p_group, p_sub_mode, p_sub_from, FALSE, p_asked) THEN
             RETURN;
-        ELSIF NOT queen.log_group_known_v1(p_tenant, v_queue, p_group) THEN
-            v_extra := '{"unregistered": true}';
         END IF;
+        r_unregistered := NOT queen.log_group_known_v1(p_tenant, v_queue, p_group);
     END IF;
-    RETURN QUERY
-    SELECT CASE WHEN v_extra = '{}' THEN x.meta ELSE x.meta || v_extra END, x.blobs
-    FROM queen.log_pop_queues_v1(ARRAY[v_queue], p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack,
-                                 p_max_partitions, p_sub_mode, p_sub_from, TRUE) AS x;
+    r_queue_ids := ARRAY[v_queue];
 END
 $$;
 
--- Pops from all queues of a tenant that carry the labels. The group is registered for the labels. The
--- time of that registration decides where it starts in queues created later, so it misses nothing
--- pushed since. If another pop is registering the group at this moment, nothing is delivered and meta
--- has unregistered.
-CREATE OR REPLACE FUNCTION queen.log_pop_discover_bin_v1(
-    p_namespace      TEXT,
-    p_task           TEXT,
-    p_group          TEXT,
-    p_budget         INTEGER,
-    p_lease_seconds  INTEGER,
-    p_worker         TEXT,
-    p_auto_ack       BOOLEAN,
-    p_max_partitions INTEGER,
-    p_sub_mode       TEXT,
-    p_sub_from       TEXT,
-    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS TABLE (meta JSONB, blobs BYTEA[])
+-- Returns the queues of a tenant that carry the labels, of which an empty one matches all. The group is registered
+-- for the labels. The time of that registration decides where it starts in queues created later, so it misses nothing
+-- pushed since. If another pop is registering the group at this moment, the result is NULL with r_unregistered.
+CREATE OR REPLACE FUNCTION queen.log_pop_labels_v1(
+    p_tenant UUID, p_namespace TEXT, p_task TEXT, p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT, p_asked BOOLEAN,
+    OUT r_queue_ids UUID[], OUT r_unregistered BOOLEAN)
 LANGUAGE plpgsql VOLATILE
-SET work_mem = '64MB' -- so that the largest result needs no temporary file, which a full disk would reject
 AS $$
 DECLARE
-    v_namespace TEXT := COALESCE(p_namespace, '');
-    v_task      TEXT := COALESCE(p_task, '');
-    v_tail      BOOLEAN := FALSE;
-    v_queues    UUID[];
-    v_new       UUID[];
-    v_queue     UUID;
+    v_tail  BOOLEAN := FALSE;
+    v_new   UUID[];
+    v_queue UUID;
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
-    IF NOT queen.log_discovery_known_v1(p_tenant, p_group, v_namespace, v_task) THEN
+    IF NOT queen.log_discovery_known_v1(p_tenant, p_group, p_namespace, p_task) THEN
         IF NOT pg_try_advisory_xact_lock(hashtextextended(
-            p_tenant::text || '/' || p_group || '/' || v_namespace || '/' || v_task, 43)) THEN
-            RETURN QUERY SELECT '{"partitions": [], "unregistered": true}'::jsonb, '{}'::bytea[];
+            p_tenant::text || '/' || p_group || '/' || p_namespace || '/' || p_task, 43)) THEN
+            r_unregistered := TRUE;
             RETURN;
         END IF;
         INSERT INTO queen.consumer_groups_metadata
             (tenant_id, consumer_group, queue_id, namespace, task, subscription_mode, subscription_timestamp)
-        SELECT p_tenant, p_group, NULL, v_namespace, v_task, s.r_mode, s.r_at
+        SELECT p_tenant, p_group, NULL, p_namespace, p_task, s.r_mode, s.r_at
         FROM queen.log_subscription_v1(p_group, p_sub_mode, p_sub_from) AS s
         ON CONFLICT DO NOTHING;
         v_tail := FOUND;
     END IF;
 
-    v_queues := ARRAY(
+    r_queue_ids := ARRAY(
         SELECT q.id FROM queen.queues AS q
-        WHERE q.tenant_id = p_tenant AND (v_namespace = '' OR q.namespace = v_namespace) AND (v_task = '' OR q.task = v_task)
+        WHERE q.tenant_id = p_tenant AND (p_namespace = '' OR q.namespace = p_namespace) AND (p_task = '' OR q.task = p_task)
         ORDER BY q.id);
-    v_new := ARRAY(SELECT q.id FROM unnest(v_queues) AS q (id) WHERE NOT queen.log_group_known_v1(p_tenant, q.id, p_group) ORDER BY q.id);
+    v_new := ARRAY(SELECT q.id FROM unnest(r_queue_ids) AS q (id) WHERE NOT queen.log_group_known_v1(p_tenant, q.id, p_group) ORDER BY q.id);
     -- If this lock is not granted, only some queues are registered. Later pops register the others,
     -- and the registration for the labels decides where the group starts in them.
     IF cardinality(v_new) > queen.log_queue_locks_left_v1() THEN
         PERFORM queen.log_try_lock_group_v1(p_tenant, p_group);
     END IF;
     FOREACH v_queue IN ARRAY v_new LOOP
-        IF NOT queen.log_subscribe_v1(p_tenant, v_queue, p_group, p_sub_mode, p_sub_from, v_tail) THEN
-            v_queues := array_remove(v_queues, v_queue);
+        IF NOT queen.log_subscribe_v1(p_tenant, v_queue, p_group, p_sub_mode, p_sub_from, v_tail, p_asked) THEN
+            r_queue_ids := array_remove(r_queue_ids, v_queue);
         END IF;
     END LOOP;
-
-    RETURN QUERY SELECT x.meta, x.blobs FROM queen.log_pop_queues_v1(
-        v_queues, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from, FALSE) AS x;
 END
 $$;

@@ -207,7 +207,7 @@ func TestDatabaseFailuresAreCounted(t *testing.T) {
 	e.exec(`CREATE TRIGGER reject BEFORE UPDATE ON queen.log_consumers FOR EACH ROW EXECUTE FUNCTION public.reject()`)
 	rs := e.acked(ackOf(ms[0], store.QueueModeGroup, wire.AckCompleted))
 	require.Equal(t, "no", rs[0].Error)
-	e.exec(`ALTER FUNCTION queen.log_pop_specific_bin_v1 RENAME TO hidden`)
+	e.exec(`ALTER FUNCTION queen.log_pop_search_v1 RENAME TO hidden`)
 	_, err := e.try(t.Context(), "q", of("p"))
 	require.ErrorIs(t, err, deliver.ErrFailed)
 	require.Equal(t, stats{PushRequests: 1, PopRequests: 1, PopMessages: 1, AckRequests: 1, AckFailed: 1}, e.ofAll())

@@ -26,6 +26,11 @@ const (
 	claimTimeout = 2 * time.Second
 	// maxGivenUp limits how often one attempt claims again behind given-up messages.
 	maxGivenUp = 8
+	// lockPauseMin and lockPauseMax limit the pause before a search that met a lock is repeated.
+	lockPauseMin = time.Millisecond
+	lockPauseMax = 32 * time.Millisecond
+	// lockTimeout is how long a pop keeps trying.
+	lockTimeout = 5 * time.Second
 )
 
 // popState is the state of one request. One goroutine at a time owns it.
@@ -79,34 +84,41 @@ const (
 	skip              // do nothing, because the wake-up was for a write to something that is held
 )
 
-// attempt claims the available messages. If it finds only given-up ones, it stores their dead letters
-// and claims the messages behind them.
+// attempt claims the available messages. It claims again:
+//
+//   - with more memory, if the claim was too large;
+//   - behind given-up messages, once it has stored their dead letters;
+//   - after a pause, if the result depends on another transaction. Searches skip locks and never wait for them, which
+//     keeps them out of deadlocks. The waiting is done here, without a slot or a connection.
 func (p *popState) attempt(ctx context.Context, how mode) error {
-	for range maxGivenUp {
-		if err := p.attemptWithinMemory(ctx, how); err != nil || len(p.givenUp) == 0 {
-			return err
-		}
-		if again, err := p.settleGivenUp(ctx); !again {
-			return err
-		}
-	}
-	return nil
-}
-
-// attemptWithinMemory claims, and repeats with more memory if the claim was too large.
-func (p *popState) attemptWithinMemory(ctx context.Context, how mode) error {
-	defer p.releaseMemory()
-	for {
-		if err := p.attemptOnce(ctx, how); !p.oversize(err) {
-			return err
-		}
+	p.miss, p.searched, p.mustSearch = store.PopMiss{}, false, false
+	for began, filed, pauses := time.Now(), 0, 0; ; {
+		err := p.claimOnce(ctx, how)
+		again := p.oversize(err)
 		p.releaseMemory()
+		if err == nil && len(p.givenUp) > 0 {
+			again, err = p.settleGivenUp(ctx)
+			filed++
+			again = again && filed < maxGivenUp
+		}
+		switch {
+		case again:
+			continue
+		case err != nil, p.result != nil, !p.mustRepeat():
+			return err
+		case time.Since(began) >= lockTimeout:
+			return p.outOfTime()
+		case !lifecycle.Sleep(ctx, lifecycle.Backoff(pauses, lockPauseMin, lockPauseMax)):
+			return ctx.Err()
+		}
+		filed, pauses = 0, pauses+1
+		p.miss, p.searched, p.mustSearch = store.PopMiss{}, false, true
 	}
 }
 
-// attemptOnce reserves memory, then a slot, then a connection, and claims. A request that the hot list
+// claimOnce reserves memory, then a slot, then a connection, and claims. A request that the hot list
 // serves takes the turns of its group instead.
-func (p *popState) attemptOnce(ctx context.Context, how mode) error {
+func (p *popState) claimOnce(ctx context.Context, how mode) error {
 	if p.group != nil {
 		return p.claimInGroup(ctx, how)
 	}
@@ -144,9 +156,9 @@ func (p *popState) admit(ctx context.Context) (release func(), err error) {
 }
 
 // take claims messages with one database call (or commits them, under autoAck) and decodes them.
-func (p *popState) take(ctx context.Context, call func(ctx context.Context, args store.Pop) ([]store.Popped, error)) error {
+func (p *popState) take(ctx context.Context, call func(ctx context.Context, args store.Pop) (store.PopResult, error)) error {
 	args := p.args()
-	var claimed []store.Popped
+	var r store.PopResult
 	err := dbcall.Retry(ctx, time.Now().Add(claimTimeout), func(ctx context.Context) error {
 		// Nothing may be leased to a request whose client has already gone.
 		if err := ctx.Err(); err != nil {
@@ -157,19 +169,20 @@ func (p *popState) take(ctx context.Context, call func(ctx context.Context, args
 		}
 		var err error
 		began := time.Now()
-		claimed, err = call(ctx, args)
-		p.Calls.Fired(ctx, dbcall.Pop, messagesOf(claimed), time.Since(began))
+		r, err = call(ctx, args)
+		p.Calls.Fired(ctx, dbcall.Pop, messagesOf(r.Claimed), time.Since(began))
 		return err
 	})
-	p.metrics.claimed(p.req.Route, len(claimed), err)
+	p.metrics.claimed(p.req.Route, len(r.Claimed), err)
 	if err != nil {
 		return err
 	}
+	p.givenUp, p.limit, p.conflation = append(p.givenUp, r.GivenUp...), r.Limit, r.Conflation
 	p.cachePolicy()
-	if len(claimed) > 0 {
+	if len(r.Claimed) > 0 {
 		p.Admission.Commit()
 	}
-	return p.deliver(ctx, claimed)
+	return p.deliver(ctx, r.Claimed)
 }
 
 func messagesOf(claimed []store.Popped) (n int) {
@@ -203,7 +216,6 @@ func (p *popState) args() store.Pop {
 		Tenant: p.req.Tenant, Group: q.Group, Budget: budget, LeaseSeconds: q.LeaseSeconds,
 		Worker: p.worker, AutoAck: q.AutoAck, MaxPartitions: p.partitionLimit(),
 		SubMode: q.SubMode, SubFrom: q.SubFrom, MaxBytes: max(response-int64(budget*p.overhead()), 1), MaxStoredBytes: stored,
-		GivenUp: &p.givenUp, Limit: &p.limit,
 	}
 	if p.named() {
 		args.Conflation = &p.conflation
@@ -212,24 +224,25 @@ func (p *popState) args() store.Pop {
 }
 
 // search claims from partitions that the database finds.
-func (p *popState) search(ctx context.Context, args store.Pop) ([]store.Popped, error) {
-	args.Seeding, args.Miss = p.seedSoon, &p.miss
-	p.searched = true
-	args.Waited = p.waited && p.req.Route != Discover
+func (p *popState) search(ctx context.Context, args store.Pop) (r store.PopResult, err error) {
+	p.searched, args.Waited = true, p.waited
 	switch p.req.Route {
 	case Specific:
 		args.Known = p.known(p.req.Partition)
 		args.SubFrom, args.SubFromAge = p.startsFrom()
+		r, err = p.Store.PopSpecific(ctx, p.req.Queue, p.req.Partition, args)
 		if p.firstAttempt.IsZero() {
-			args.Began = &p.firstAttempt
-			defer func() { p.firstEnded = time.Now() }()
+			p.firstAttempt, p.firstEnded = r.Began, time.Now()
 		}
-		return p.Store.PopSpecific(ctx, p.req.Queue, p.req.Partition, args)
 	case Discover:
-		return p.Store.PopDiscover(ctx, p.req.Query.Namespace, p.req.Query.Task, args)
+		r, err = p.Store.PopDiscover(ctx, p.req.Query.Namespace, p.req.Query.Task, args)
 	default:
-		return p.Store.PopWildcard(ctx, p.req.Queue, args)
+		r, err = p.Store.PopWildcard(ctx, p.req.Queue, args)
 	}
+	if p.miss = r.Miss; r.Seeding {
+		p.seedSoon()
+	}
+	return r, err
 }
 
 // startsFrom returns where the group starts in the requested partition if it has no cursor there.
@@ -292,7 +305,7 @@ func (p *popState) explain(ctx context.Context, err error) error {
 }
 
 // newLeaseID returns the id for the lease of a pop. That of a concurrent pop is a UUID of version 8, by which
-// log_concurrent_lease_v1 recognizes it.
+// log_concurrent_lease_v1 recognizes it, as it must for the leases of the previous release.
 func (s *Service) newLeaseID(req *Request) (string, error) {
 	id, err := s.IDs.New()
 	if req.Query.Concurrent {
@@ -301,34 +314,8 @@ func (s *Service) newLeaseID(req *Request) (string, error) {
 	return id.String(), err
 }
 
-const (
-	// lockPauseMin and lockPauseMax limit the pause before a search that met a lock is repeated.
-	lockPauseMin = time.Millisecond
-	lockPauseMax = 32 * time.Millisecond
-	// lockTimeout is how long a pop keeps trying.
-	lockTimeout = 5 * time.Second
-)
-
 // locked reports whether the last search was empty because of another transaction.
 func (p *popState) locked() bool { return p.miss.Contended || p.miss.Unregistered }
-
-// attemptPastLocks repeats attempts until the result does not depend on other transactions. Searches skip
-// locks and never wait for them, which keeps them out of deadlocks. The waiting is done here,
-// without a slot or a connection.
-func (p *popState) attemptPastLocks(ctx context.Context, how mode) error {
-	for attempt, began := 0, time.Now(); ; attempt++ {
-		p.miss, p.searched, p.mustSearch = store.PopMiss{}, false, attempt > 0
-		if err := p.attempt(ctx, how); err != nil || p.result != nil || !p.mustRepeat() {
-			return err
-		}
-		if time.Since(began) >= lockTimeout {
-			return p.outOfTime()
-		}
-		if !lifecycle.Sleep(ctx, lifecycle.Backoff(attempt, lockPauseMin, lockPauseMax)) {
-			return ctx.Err()
-		}
-	}
-}
 
 // outOfTime rejects a pop that does not wait, since an empty response would claim that the queue is drained.
 func (p *popState) outOfTime() error {

@@ -54,9 +54,11 @@ func (p *popState) assumePolicy(ctx context.Context) error {
 		return err
 	}
 	defer release()
-	if err := p.Store.ResolveConflation(ctx, p.req.Tenant, p.req.Queue, q.Group, q.AutoAck, c); err != nil {
+	conflates, err := p.Store.ResolveConflation(ctx, p.req.Tenant, p.req.Queue, q.Group, q.AutoAck, c.Asked)
+	if err != nil {
 		return err
 	}
+	c.Any, c.All = conflates, conflates
 	p.cachePolicy()
 	return nil
 }

@@ -37,10 +37,11 @@ type fakeStore struct {
 	mu           sync.Mutex
 	calls        []call
 	claims       [][]store.Popped
-	due          time.Time // nothing is claimable before
-	held         bool      // due is the end of a hold
-	hidden       bool      // pending, but not claimable
-	errs         []error   // for the next claims
+	due          time.Time            // nothing is claimable before
+	held         bool                 // due is the end of a hold
+	why          func() store.PopMiss // searches are empty before due; may be nil
+	hidden       bool                 // pending, but not claimable
+	errs         []error              // for the next claims
 	minWait      int
 	onClaim      func()
 	onSearch     func() // runs without the lock
@@ -66,7 +67,7 @@ type fakeStore struct {
 	stored map[uuid.UUID]store.Segment // by partition
 }
 
-func (f *fakeStore) claim(name, queue, partition string, p store.Pop) ([]store.Popped, error) {
+func (f *fakeStore) claim(name, queue, partition string, p store.Pop) (store.PopResult, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.calls = append(f.calls, call{name, queue, partition, p, time.Now()})
@@ -76,13 +77,17 @@ func (f *fakeStore) claim(name, queue, partition string, p store.Pop) ([]store.P
 	if len(f.errs) > 0 {
 		err := f.errs[0]
 		f.errs = f.errs[1:]
-		return nil, err
+		return store.PopResult{}, err
+	}
+	r := store.PopResult{Began: time.Now().Add(-time.Hour)} // its clock is not the broker's
+	if p.Conflation != nil {
+		r.Conflation = *p.Conflation
 	}
 	if len(f.claims) == 0 || time.Now().Before(f.due) || f.hidden {
-		if f.held && p.Miss != nil {
-			p.Miss.Due = f.holdEnd()
+		if r.Miss.Due = f.holdEnd(); f.why != nil && name != "list" && time.Now().Before(f.due) {
+			r.Miss = f.why()
 		}
-		return nil, nil
+		return r, nil
 	}
 	c := f.claims[0]
 	f.claims = f.claims[1:]
@@ -94,7 +99,8 @@ func (f *fakeStore) claim(name, queue, partition string, p store.Pop) ([]store.P
 			}
 		}
 	}
-	return c, nil
+	r.Claimed = c
+	return r, nil
 }
 
 func (f *fakeStore) probe(name, queue, partition string) (bool, error) {
@@ -148,21 +154,18 @@ func (f *fakeStore) count(name string) (n int) {
 	return n
 }
 
-func (f *fakeStore) PopWildcard(_ context.Context, queue string, p store.Pop) ([]store.Popped, error) {
+func (f *fakeStore) PopWildcard(_ context.Context, queue string, p store.Pop) (store.PopResult, error) {
 	if f.onSearch != nil {
 		f.onSearch()
 	}
 	return f.claim("wildcard", queue, "", p)
 }
 
-func (f *fakeStore) PopSpecific(_ context.Context, queue, partition string, p store.Pop) ([]store.Popped, error) {
-	if p.Began != nil {
-		*p.Began = time.Now().Add(-time.Hour) // its clock is not the broker's
-	}
+func (f *fakeStore) PopSpecific(_ context.Context, queue, partition string, p store.Pop) (store.PopResult, error) {
 	return f.claim("specific", queue, partition, p)
 }
 
-func (f *fakeStore) PopDiscover(_ context.Context, namespace, task string, p store.Pop) ([]store.Popped, error) {
+func (f *fakeStore) PopDiscover(_ context.Context, namespace, task string, p store.Pop) (store.PopResult, error) {
 	return f.claim("discover", namespace, task, p)
 }
 
@@ -209,8 +212,8 @@ func (f *fakeStore) holdEnd() time.Duration {
 	return 0
 }
 
-func (*fakeStore) ResolveConflation(context.Context, uuid.UUID, string, string, bool, *store.Conflation) error {
-	return nil
+func (*fakeStore) ResolveConflation(context.Context, uuid.UUID, string, string, bool, bool) (bool, error) {
+	return false, nil
 }
 
 func (f *fakeStore) PartitionHasPending(_ context.Context, _ uuid.UUID, queue, partition, _ string) (bool, error) {
@@ -227,18 +230,18 @@ func (f *fakeStore) ProbePartitions(_ context.Context, partitions []store.LaneGr
 }
 
 // PopList claims what PopWildcard would, if it is among the candidates.
-func (f *fakeStore) PopList(_ context.Context, queue string, partitions []string, skip bool, p store.Pop) (store.PopListResult, error) {
+func (f *fakeStore) PopList(_ context.Context, queue string, partitions []string, skip bool, p store.Pop) (store.PopResult, error) {
 	f.mu.Lock()
 	f.listed = append(f.listed, partitions)
-	result := store.PopListResult{Unseeded: f.unseeded}
+	result := store.PopResult{Unseeded: f.unseeded}
 	for _, name := range partitions {
 		if s, ok := f.states[name]; ok {
 			result.States = append(result.States, s)
 		}
 	}
 	f.mu.Unlock()
-	var err error
-	result.Claimed, err = f.claim("list", queue, "", p)
+	claimed, err := f.claim("list", queue, "", p)
+	result.Claimed, result.Conflation = claimed.Claimed, claimed.Conflation
 	for _, c := range result.Claimed {
 		result.States = append(result.States, store.CandidateState{Partition: c.Partition, State: store.StateTook, LastOffset: f.lastOffset})
 	}

@@ -19,38 +19,24 @@ const (
 	maxLingerCheck = 250 * time.Millisecond
 )
 
-// attemptAfterLinger implements minPopWaitTime: it waits until the batch is full, that time has passed
-// or the deadline is reached, and then claims. It waits before the claim, without a slot or a
-// connection, because a claimed batch cannot grow.
-func (p *Parked) attemptAfterLinger(ctx context.Context, how mode) error {
-	if p.turn.claimsHere() {
-		return p.attemptAndSchedule(ctx, how)
-	}
-	defer p.dropTurn()
-	if how == skip || p.inMaintenance() {
-		p.forwarded.Close()
-		return nil
-	}
-	p.chooseBatch(ctx)
-	window := p.window(ctx)
-	p.chosen.lingers = window > 0
-	if done, err := p.forwardAttempt(ctx); done {
-		return err
-	}
+// awaitBatch implements minPopWaitTime: it waits until the batch is full, that time has passed or the deadline is
+// reached, and reports whether to claim. It waits before the claim, without a slot or a connection, because a claimed
+// batch cannot grow.
+func (p *popState) awaitBatch(ctx context.Context, window time.Duration) (bool, error) {
 	if window <= 0 {
-		return p.attemptAndSchedule(ctx, how)
+		return true, nil
 	}
 	if p.HotList.Peek(p.req.Tenant, p.req.Queue, p.req.Query.Group) == hotlist.Empty {
-		return nil
+		return false, nil
 	}
 	var g batchFill
 	if err := p.estimate(ctx, &g); err != nil {
-		return err
+		return false, err
 	}
 	if g.available > 0 && g.available < p.budget() && !p.linger(ctx, window, &g) {
-		return ctx.Err()
+		return false, ctx.Err()
 	}
-	return p.attemptAndSchedule(ctx, how)
+	return true, nil
 }
 
 // batchFill tracks how full the batch of a lingering pop is.

@@ -15,12 +15,7 @@ import (
 
 // missUntil makes searches return empty until end, for the reason that why returns.
 func (f *fakeStore) missUntil(end time.Time, why func() store.PopMiss) {
-	f.due = end
-	f.onClaim = func() {
-		if miss := f.calls[len(f.calls)-1].args.Miss; miss != nil && time.Now().Before(end) {
-			*miss = why()
-		}
-	}
+	f.due, f.why = end, why
 }
 
 func TestAPopThatMeetsLocksRetriesUntilItsTimeout(t *testing.T) {

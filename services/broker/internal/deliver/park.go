@@ -112,7 +112,7 @@ func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 		if how != first && p.req.Recheck != nil && p.req.Recheck(ctx, &p.req) != nil {
 			p.Expire()
 		} else if err == nil {
-			err = p.attemptAfterLinger(ctx, how)
+			err = p.serve(ctx, how)
 		}
 		if errors.Is(err, ErrOverloaded) && how != first {
 			err = nil // a pop that is already parked keeps waiting
@@ -129,6 +129,27 @@ func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 		}
 		how = p.onWake()
 	}
+}
+
+// serve has the preferred broker make an attempt, or makes it here once the batch is worth it.
+func (p *Parked) serve(ctx context.Context, how mode) error {
+	if !p.turn.claimsHere() {
+		if how == skip || p.inMaintenance() {
+			p.forwarded.Close()
+			return nil
+		}
+		p.chooseBatch(ctx)
+		window := p.window(ctx)
+		p.chosen.lingers = window > 0
+		if done, err := p.forwardAttempt(ctx); done {
+			return err
+		}
+		if ready, err := p.awaitBatch(ctx, window); !ready {
+			return err
+		}
+	}
+	defer p.scheduleRecheck()
+	return p.attempt(ctx, how)
 }
 
 // mayIdle reports whether the request should keep waiting after an attempt.

@@ -53,7 +53,7 @@ func (r *peerPop) Claim(ctx context.Context, c *peers.Claim, respond func(*peers
 	}
 	r.worker, r.waited, r.peer = c.Lease, c.Waited, &peerClaim{Claim: c, memory: r.Replies.Budget().Reservation()}
 	defer r.peer.memory.Release()
-	err := r.attemptForPeer(ctx)
+	err := r.serveForPeer(ctx)
 	if errors.Is(err, ErrOverloaded) {
 		return peers.Overloaded
 	}
@@ -63,7 +63,7 @@ func (r *peerPop) Claim(ctx context.Context, c *peers.Claim, respond func(*peers
 	return ""
 }
 
-func (p *popState) attemptForPeer(ctx context.Context) error {
+func (p *popState) serveForPeer(ctx context.Context) error {
 	defer p.dropTurn()
 	if err := p.Suspensions.Known(p.req.Tenant); err != nil {
 		return err
@@ -75,11 +75,11 @@ func (p *popState) attemptForPeer(ctx context.Context) error {
 		p.chooseBatch(ctx)
 	}
 	if p.peer.Wait == 0 {
-		return p.attemptWithoutWait(ctx)
+		return p.claimWithoutWait(ctx)
 	}
 	isFirst := p.deadline.IsZero()
 	p.deadline = time.Now().Add(p.peer.Wait)
-	err := p.attemptPastLocks(ctx, claim)
+	err := p.attempt(ctx, claim)
 	if isFirst && p.result == nil {
 		p.checkLeases(&p.req)
 	}

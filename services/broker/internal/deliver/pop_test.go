@@ -226,7 +226,7 @@ func TestRoutesPassTheirScope(t *testing.T) {
 	require.Equal(t, []string{"discover", "ns", "task"}, []string{b.store.calls[2].name, b.store.calls[2].queue, b.store.calls[2].partition})
 	args := b.store.calls[0].args
 	require.Positive(t, args.MaxBytes)
-	args.Worker, args.MaxBytes, args.Seeding, args.Miss, args.GivenUp, args.Limit = "", 0, nil, nil, nil, nil
+	args.Worker, args.MaxBytes = "", 0
 	require.Equal(t, store.Pop{
 		Tenant: tenant, Group: "g", Budget: 10, LeaseSeconds: 7, MaxPartitions: 3, SubMode: "new", SubFrom: "now",
 		Conflation: &store.Conflation{MaxPartitions: 10},

@@ -129,10 +129,9 @@ func (r *rechecks) wakeIn(w *watch, d time.Duration) {
 	w.wakeAt, w.timer = at, time.AfterFunc(d, func() { r.hub.Due(w.topic) })
 }
 
-// attemptAndSchedule makes an attempt for a parked pop. Nothing announces the end of a window, a delay,
+// scheduleRecheck follows an attempt of a parked pop. Nothing announces the end of a window, a delay,
 // a pause or another transaction, so the topic is checked again at that time.
-func (p *Parked) attemptAndSchedule(ctx context.Context, how mode) error {
-	err := p.attemptPastLocks(ctx, how)
+func (p *Parked) scheduleRecheck() {
 	switch {
 	case p.result != nil, p.group != nil: // a ring has its own timers
 	case p.miss.Contended:
@@ -140,7 +139,6 @@ func (p *Parked) attemptAndSchedule(ctx context.Context, how mode) error {
 	default:
 		p.rechecks.wakeIn(p.watch, p.miss.Due)
 	}
-	return err
 }
 
 // take returns the topics of a route that are due now, and sets their next time.

@@ -280,12 +280,12 @@ func (p *Parked) serveWithoutWait(ctx context.Context) error {
 	if done, err := p.forwardAttempt(ctx); done {
 		return err
 	}
-	return p.attemptWithoutWait(ctx)
+	return p.claimWithoutWait(ctx)
 }
 
-// attemptWithoutWait claims for such a request on this broker.
-func (p *popState) attemptWithoutWait(ctx context.Context) error {
-	if err := p.attemptPastLocks(ctx, first); err != nil || p.result != nil || p.searched {
+// claimWithoutWait claims for such a request on this broker.
+func (p *popState) claimWithoutWait(ctx context.Context) error {
+	if err := p.attempt(ctx, first); err != nil || p.result != nil || p.searched {
 		return err
 	}
 	if checked := p.checkLeases(&p.req); checked != nil {
@@ -302,5 +302,5 @@ func (p *popState) attemptWithoutWait(ctx context.Context) error {
 	if p.group == nil || !p.anyReady() {
 		return nil
 	}
-	return p.attemptPastLocks(ctx, claim)
+	return p.attempt(ctx, claim)
 }

@@ -46,12 +46,12 @@ func (p *popState) searchQueue(ctx context.Context) error {
 	}
 	defer p.leaveSlot()
 	p.chooseShare()
-	err := p.take(ctx, func(ctx context.Context, args store.Pop) ([]store.Popped, error) {
-		claimed, err := p.search(ctx, args)
-		for i := range claimed { // the ring does not know about this claim, so it has to check them again
-			p.HotList.MarkGroup(g.tenant, g.queue, claimed[i].Partition, g.name)
+	err := p.take(ctx, func(ctx context.Context, args store.Pop) (store.PopResult, error) {
+		r, err := p.search(ctx, args)
+		for i := range r.Claimed { // the ring does not know about this claim, so it has to check them again
+			p.HotList.MarkGroup(g.tenant, g.queue, r.Claimed[i].Partition, g.name)
 		}
-		return claimed, err
+		return r, err
 	})
 	if err != nil {
 		return err

@@ -81,12 +81,12 @@ const Uncounted = -1
 
 // Store is the part of the store that popping needs. DB implements it.
 type Store interface {
-	PopWildcard(ctx context.Context, queue string, p store.Pop) ([]store.Popped, error)
+	PopWildcard(ctx context.Context, queue string, p store.Pop) (store.PopResult, error)
 	SeedNext(ctx context.Context) (more bool, err error)
-	PopSpecific(ctx context.Context, queue, partition string, p store.Pop) ([]store.Popped, error)
-	PopDiscover(ctx context.Context, namespace, task string, p store.Pop) ([]store.Popped, error)
-	PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p store.Pop) (store.PopListResult, error)
-	ResolveConflation(ctx context.Context, tenant uuid.UUID, queue, group string, autoAck bool, c *store.Conflation) error
+	PopSpecific(ctx context.Context, queue, partition string, p store.Pop) (store.PopResult, error)
+	PopDiscover(ctx context.Context, namespace, task string, p store.Pop) (store.PopResult, error)
+	PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p store.Pop) (store.PopResult, error)
+	ResolveConflation(ctx context.Context, tenant uuid.UUID, queue, group string, autoAck, asked bool) (conflates bool, err error)
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
 	Cursor(ctx context.Context, partition uuid.UUID, group string) (committed int64, found bool, err error)
 	BatchEnd(ctx context.Context, at store.CursorKey, worker string, count int) (end int64, ok bool, err error)

@@ -125,27 +125,27 @@ func (p *popState) claimAlone(ctx context.Context) error {
 	defer p.releaseMemory()
 	defer p.leaveSlot()
 	p.emptyClaims++
-	return p.take(ctx, func(ctx context.Context, args store.Pop) ([]store.Popped, error) {
+	return p.take(ctx, func(ctx context.Context, args store.Pop) (store.PopResult, error) {
 		args.Known, args.PartitionIDs = p.known(c.Partitions()...), c.IDs()
 		result, err := p.Store.PopList(ctx, p.req.Queue, c.Partitions(), c.SkipWindow(), args)
 		if err != nil {
-			return nil, err
+			return result, err
 		}
 		// No state at all means that the queue does not exist. Without a ring, the next turn is a search, which
 		// registers the group.
 		if result.Unseeded || len(result.States) == 0 {
 			p.HotList.DropGroup(p.req.Tenant, p.req.Queue, p.req.Query.Group)
 		}
-		if p.limit.Shared {
-			c.Limit(p.limit.Wait)
+		if result.Limit.Shared {
+			c.Limit(result.Limit.Wait)
 		}
 		c.Return(p.results(&result))
-		return result.Claimed, nil
+		return result, nil
 	})
 }
 
 // results converts the database's states of the candidates for the hot list.
-func (p *popState) results(r *store.PopListResult) []hotlist.Result {
+func (p *popState) results(r *store.PopResult) []hotlist.Result {
 	vs, claimed := make([]hotlist.Result, 0, len(r.States)), r.Claimed
 	for i := range r.States {
 		s := &r.States[i]

@@ -68,7 +68,7 @@ func (d *database) visible(l *partition, skipWindow bool) int64 {
 	return end
 }
 
-// claim models log_pop_list_v3.
+// claim models log_pop_list_v4.
 func (d *database) claim(c *Checkout, budget, width int, autoAck bool, locked func() bool) (results []Result) {
 	for _, name := range c.Partitions() {
 		if budget == 0 || width == 0 {

@@ -42,12 +42,12 @@ type claims struct {
 	err  error
 }
 
-func (s *claims) PopWildcard(context.Context, string, store.Pop) ([]store.Popped, error) {
+func (s *claims) PopWildcard(context.Context, string, store.Pop) (store.PopResult, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next, err := s.next, s.err
 	s.next, s.err = nil, nil
-	return next, err
+	return store.PopResult{Claimed: next}, err
 }
 
 func (s *claims) HasPending(context.Context, uuid.UUID, string, string) (bool, error) {

@@ -91,16 +91,11 @@ func TestALeaseThatExpiresUnderAnOpenApplicationAckIsNotContended(t *testing.T) 
 	b := setupOpenAck(t)
 	b.expire(b.busy)
 	b.hold(`SELECT FROM queen.log_consumers WHERE partition_id = $1 FOR UPDATE`, b.busy) // as a queen.ack from before the expiry
-	for route, pop := range map[string]func(store.Pop) []span{
-		"queue":     func(p store.Pop) []span { return b.wildcard("q", p) },
-		"partition": func(p store.Pop) []span { return b.specific("q", b.busyName, p) },
-		"labels":    func(p store.Pop) []span { return b.discover("n", "", p) },
-	} {
-		p := popArgs(group, 1)
-		p.Miss = new(store.PopMiss)
-		require.Empty(t, pop(p), route)
-		require.False(t, p.Miss.Contended, route)
-		require.Positive(t, p.Miss.Due, route)
+	for route, pop := range b.searches("n", "q", b.busyName) {
+		r := pop(popArgs(group, 1))
+		require.Empty(t, r.Claimed, route)
+		require.False(t, r.Miss.Contended, route)
+		require.Positive(t, r.Miss.Due, route)
 	}
 	state := b.list("q", []string{b.busyName}, popArgs(group, 1)).States[0]
 	require.Equal(t, []any{store.StateLeased, false}, []any{state.State, state.Locked})

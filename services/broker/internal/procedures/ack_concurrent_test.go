@@ -124,9 +124,9 @@ func TestAcksRacePops(t *testing.T) {
 					return nil
 				}
 				worker := uuid.NewString()
-				popped, err := b.store.PopSpecific(t.Context(), "q", "p", store.Pop{
+				popped, err := claimedBy(b.store.PopSpecific(t.Context(), "q", "p", store.Pop{
 					Tenant: store.DefaultTenant(), Group: store.QueueModeGroup, Budget: 1 + rand.IntN(5), LeaseSeconds: 60, Worker: worker,
-				})
+				}))
 				if err != nil {
 					return err
 				}

@@ -465,7 +465,7 @@ func TestGroupChangesUnderConcurrentTraffic(t *testing.T) {
 		work = append(work, func(i int) error {
 			p := popArgs("g", 8)
 			p.Worker = fmt.Sprintf("w%d-%d", w, i)
-			popped, err := b.store.PopWildcard(ctx, "q", p)
+			popped, err := claimedBy(b.store.PopWildcard(ctx, "q", p))
 			for _, l := range popped {
 				if err != nil {
 					break

@@ -189,20 +189,18 @@ type swarmBatch struct {
 func (s *swarm) claim(ctx context.Context) (batches []swarmBatch, err error) {
 	p := popArgs(s.group(), 1+rand.IntN(4))
 	p.Worker, p.SubMode = uuid.NewString(), "all"
-	var popped []store.Popped
+	var popped store.PopResult
 	switch rand.IntN(4) {
 	case 0:
 		popped, err = s.store.PopSpecific(ctx, s.queue(), s.partition(), p)
 	case 1:
 		popped, err = s.store.PopDiscover(ctx, "n", "", p)
 	case 2:
-		var listed store.PopListResult
-		listed, err = s.store.PopList(ctx, s.queue(), s.partitions(), false, p)
-		popped = listed.Claimed
+		popped, err = s.store.PopList(ctx, s.queue(), s.partitions(), false, p)
 	default:
 		popped, err = s.store.PopWildcard(ctx, s.queue(), p)
 	}
-	for _, partition := range popped {
+	for _, partition := range popped.Claimed {
 		last := partition.Segments[len(partition.Segments)-1]
 		batches = append(batches, swarmBatch{
 			store.AckRow{PartitionID: partition.PartitionID, Group: p.Group, Worker: p.Worker, End: last.Base + int64(last.Start+last.Take) - 1, Count: 1},

@@ -20,7 +20,7 @@ func TestClaimOfMoreStoredBytesThanAllowedIsRolledBack(t *testing.T) {
 		_, err := b.store.PopSpecific(t.Context(), "q", "p", p)
 		size, ok := store.OversizeClaim(err)
 		require.True(t, ok, err)
-		require.InDelta(t, len(blob), size, 32, "the blob and the array around it")
+		require.EqualValues(t, len(blob), size)
 
 		p.MaxStoredBytes = size - 1
 		_, err = b.store.PopWildcard(t.Context(), "q", p)

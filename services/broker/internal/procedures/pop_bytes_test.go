@@ -2,13 +2,11 @@ package procedures_test
 
 import (
 	"bytes"
-	"context"
 	"encoding/hex"
 	"strconv"
 	"testing"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	queensegment "github.com/queenmq/queen/services/internal/segment"
@@ -73,19 +71,6 @@ func TestByteLimitShortensTheBatchBeforeLeasing(t *testing.T) {
 		p.MaxBytes = tt.bound
 		require.Equal(t, []span{{"p", 0, tt.want - 1}}, b.specific("q", "p", p), "%d bytes", tt.bound)
 		require.Equal(t, tt.want-1, b.cursor(pid, group).BatchEnd, "%d bytes", tt.bound)
-	}
-	var bound string
-	for range 8 {
-		b.one([]any{&bound}, `SELECT coalesce(current_setting('queen.pop_max_bytes', TRUE), '')`)
-		require.Empty(t, bound, "the bound belongs to one transaction")
-	}
-	for _, odd := range []string{"", "0", "-5", "much", "99999999999999999999"} {
-		b.inTx(func(ctx context.Context, tx pgx.Tx) error {
-			var n int64
-			err := tx.QueryRow(ctx, `SELECT queen.log_pop_max_bytes() FROM set_config('queen.pop_max_bytes', $1, TRUE)`, odd).Scan(&n)
-			require.Equal(t, int64(16<<20), n, odd)
-			return err
-		})
 	}
 }
 

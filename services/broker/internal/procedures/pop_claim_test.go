@@ -73,7 +73,7 @@ func TestPopDescribesItsSlices(t *testing.T) {
 	pid := b.lay("q", "partition", laid{0, 3, hour, []byte("blob one")}, laid{3, 2, hour, []byte("blob two")})
 	b.exec(`UPDATE queen.log_segments SET created_at = '2026-03-01 10:00:00.000123+02' WHERE base_offset = 0`)
 	b.start(pid, "g", 0)
-	popped, err := b.store.PopSpecific(t.Context(), "q", "partition", popArgs("g", 3))
+	popped, err := claimedBy(b.store.PopSpecific(t.Context(), "q", "partition", popArgs("g", 3)))
 	require.NoError(t, err)
 	require.Len(t, popped, 1)
 	require.Equal(t, "partition", popped[0].Partition)
@@ -143,13 +143,13 @@ func TestPopRespectsALiveLeaseAndTakesOverAnExpiredOne(t *testing.T) {
 	require.Equal(t, popCursor{Committed: -1, BatchEnd: 4, Worker: "second", Attempts: 2, LeaseSeconds: 60}, c)
 
 	b.expire(pid)
-	popped, err := b.store.PopSpecific(t.Context(), "q", "p", p)
+	popped, err := claimedBy(b.store.PopSpecific(t.Context(), "q", "p", p))
 	require.NoError(t, err)
 	require.Equal(t, 3, popped[0].DeliveryAttempt)
 
 	b.exec(`UPDATE queen.log_consumers SET committed = 4, worker_id = NULL, lease_expires_at = NULL, batch_end = NULL
 		WHERE consumer_group = 'g'`)
-	popped, err = b.store.PopSpecific(t.Context(), "q", "p", p)
+	popped, err = claimedBy(b.store.PopSpecific(t.Context(), "q", "p", p))
 	require.NoError(t, err)
 	require.Equal(t, []span{{"p", 5, 9}}, spans(popped))
 	require.Equal(t, 1, popped[0].DeliveryAttempt, "a batch at another offset is a first attempt")
@@ -178,7 +178,7 @@ func TestAutoAckMovesTheCursorAndLeavesAttemptsAlone(t *testing.T) {
 		batch_end = 8, attempt_offset = 0, attempt_count = 4, batch_retry_count = 2, total_consumed = 100`)
 	p := popArgs("g", 3)
 	p.AutoAck = true
-	popped, err := b.store.PopSpecific(t.Context(), "q", "p", p)
+	popped, err := claimedBy(b.store.PopSpecific(t.Context(), "q", "p", p))
 	require.NoError(t, err)
 	require.Equal(t, []span{{"p", 0, 2}}, spans(popped))
 	require.Equal(t, 1, popped[0].DeliveryAttempt)

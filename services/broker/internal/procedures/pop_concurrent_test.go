@@ -117,15 +117,14 @@ func TestConcurrentPopsDeliverEachPartitionInOrder(t *testing.T) {
 func anyPop(ctx context.Context, s *calls.All, n int, names []string, p store.Pop) ([]store.Popped, error) {
 	switch n % 4 {
 	case 0:
-		return s.PopWildcard(ctx, "q", p)
+		return claimedBy(s.PopWildcard(ctx, "q", p))
 	case 1:
-		return s.PopSpecific(ctx, "q", names[n%len(names)], p)
+		return claimedBy(s.PopSpecific(ctx, "q", names[n%len(names)], p))
 	case 2:
-		return s.PopDiscover(ctx, "", "", p)
+		return claimedBy(s.PopDiscover(ctx, "", "", p))
 	default:
 		k := n % len(names)
-		r, err := s.PopList(ctx, "q", append(append([]string{}, names[k:]...), names[:k]...), false, p)
-		return r.Claimed, err
+		return claimedBy(s.PopList(ctx, "q", append(append([]string{}, names[k:]...), names[:k]...), false, p))
 	}
 }
 
@@ -161,7 +160,7 @@ func popUntilServed(ctx context.Context, b *popBench, partition, group string, w
 			})
 		} else {
 			var popped []store.Popped
-			popped, err = b.store.PopSpecific(ctx, "q", partition, popArgs(group, 10))
+			popped, err = claimedBy(b.store.PopSpecific(ctx, "q", partition, popArgs(group, 10)))
 			if n = len(popped); n > 0 {
 				id = popped[0].PartitionID.String()
 			}

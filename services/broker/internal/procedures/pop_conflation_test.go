@@ -23,7 +23,7 @@ func TestOnlyACallerThatCanConflateGetsAConflatedLease(t *testing.T) {
 	require.Equal(t, []span{{"p", 4, 4}}, b.wildcard("q", conflating(true)))
 	require.Equal(t, int64(1), conflated())
 	b.crash()
-	require.Equal(t, 5, b.list("q", []string{"p"}, popArgs("g", 10)).Claimed[0].Messages(), "as a released broker calls it")
+	require.Equal(t, 5, b.list("q", []string{"p"}, popArgs("g", 10)).Claimed[0].Messages())
 	require.Zero(t, conflated())
 	b.crash()
 	require.Equal(t, []span{{"p", 0, 4}}, b.wildcard("q", popArgs("g", 10)))
@@ -43,8 +43,9 @@ func TestAClaimIgnoresThePolicyThatItsCallerAssumes(t *testing.T) {
 
 	b.registered("q", "g")
 	p.Conflation.Any, p.Conflation.All = true, true
-	require.Equal(t, 5, b.list("q", []string{"p"}, p).Claimed[0].Messages())
-	require.False(t, p.Conflation.All)
+	result = b.list("q", []string{"p"}, p)
+	require.Equal(t, 5, result.Claimed[0].Messages())
+	require.False(t, result.Conflation.All)
 }
 
 func TestASinglePartitionPopStoresThePolicyButNoSubscription(t *testing.T) {

@@ -29,28 +29,30 @@ func TestMaxDeliveriesBlamesOnlyAMessageThatWasAlone(t *testing.T) {
 	pid := b.lay("q", "p", laid{0, 3, hour, nil}, laid{3, 2, hour, nil})
 	b.option("q", "max_deliveries", 2)
 	var met []store.GivenUp
-	p := popArgs("g", 3)
-	p.GivenUp = &met
+	pop := func() []span {
+		r := b.must(b.store.PopSpecific(t.Context(), "q", "p", popArgs("g", 3)))
+		require.False(t, r.Miss.Contended, "a broker would retry and then reject the pop")
+		met = append(met, r.GivenUp...)
+		return spans(r.Claimed)
+	}
 
-	require.Equal(t, []span{{"p", 0, 2}}, b.specific("q", "p", p))
+	require.Equal(t, []span{{"p", 0, 2}}, pop())
 	b.complete(pid, 0, true)
 	b.crash()
-	require.Equal(t, []span{{"p", 1, 1}}, b.specific("q", "p", p))
+	require.Equal(t, []span{{"p", 1, 1}}, pop())
 	b.crash()
-	require.Equal(t, []span{{"p", 1, 1}}, b.specific("q", "p", p), "one expiry is below the limit")
+	require.Equal(t, []span{{"p", 1, 1}}, pop(), "one expiry is below the limit")
 	b.crash()
 	b.complete(pid, 1, false) // the ack is late, but comes before the next claim
 
 	for range 2 {
-		require.Equal(t, []span{{"p", 2, 2}}, b.specific("q", "p", p), "the count starts again for each message")
+		require.Equal(t, []span{{"p", 2, 2}}, pop(), "the count starts again for each message")
 		b.crash()
 	}
 	require.Empty(t, met)
 	for range 2 { // every claim reports it until its dead letter is stored
-		var miss store.PopMiss
-		met, p.Miss = nil, &miss
-		require.Empty(t, b.specific("q", "p", p))
-		require.False(t, miss.Contended, "a released broker would retry and then reject the pop")
+		met = nil
+		require.Empty(t, pop())
 		require.Equal(t, []store.GivenUp{{
 			Queue: "q", Partition: "p", PartitionID: pid, Offset: 2,
 			Error: "maxDeliveries (2) reached: the lease of this message expired 2 times without an ack",
@@ -60,7 +62,7 @@ func TestMaxDeliveriesBlamesOnlyAMessageThatWasAlone(t *testing.T) {
 
 	b.option("q", "max_deliveries", 2)
 	b.start(pid, "g", 2)
-	require.Equal(t, []span{{"p", 3, 4}}, b.specific("q", "p", p), "batches are whole again past the expired one")
+	require.Equal(t, []span{{"p", 3, 4}}, pop(), "batches are whole again past the expired one")
 }
 
 func TestMaxDeliveriesWithOneLeaseOnSeveralPartitions(t *testing.T) {
@@ -71,9 +73,10 @@ func TestMaxDeliveriesWithOneLeaseOnSeveralPartitions(t *testing.T) {
 	b.option("q", "max_deliveries", 1)
 	var met []store.GivenUp
 	p := popArgs("g", 10)
-	p.MaxPartitions, p.GivenUp = 0, &met
 	claim := func(partitions ...string) (names []string) {
-		for _, c := range b.list("q", partitions, p).Claimed {
+		r := b.list("q", partitions, p)
+		met = append(met, r.GivenUp...)
+		for _, c := range r.Claimed {
 			names = append(names, c.Partition)
 		}
 		return names
@@ -132,9 +135,7 @@ func TestMaxDeliveriesDoesNotBlameTheMessageThatReplacesAnother(t *testing.T) {
 	b.lay("q", "p", laid{0, 3, hour, nil}, laid{3, 2, 0, nil})
 	b.option("q", "max_deliveries", 2)
 	b.option("q", "delayed_processing", 600)
-	var met []store.GivenUp
-	p := popArgs("g", 10)
-	p.Conflation, p.GivenUp = &store.Conflation{Asked: true, MaxPartitions: 1}, &met
+	p := conflating(true)
 
 	require.Equal(t, []span{{"p", 2, 2}}, b.specific("q", "p", p))
 	b.crash()
@@ -143,7 +144,8 @@ func TestMaxDeliveriesDoesNotBlameTheMessageThatReplacesAnother(t *testing.T) {
 		require.Equal(t, []span{{"p", 4, 4}}, b.specific("q", "p", p))
 		b.crash()
 	}
-	require.Empty(t, b.specific("q", "p", p))
-	require.Len(t, met, 1)
-	require.Equal(t, int64(4), met[0].Offset)
+	r := b.must(b.store.PopSpecific(t.Context(), "q", "p", p))
+	require.Empty(t, r.Claimed)
+	require.Len(t, r.GivenUp, 1)
+	require.Equal(t, int64(4), r.GivenUp[0].Offset)
 }

@@ -124,32 +124,44 @@ func spans(popped []store.Popped) []span {
 	return out
 }
 
+// claimedBy returns only the batches of a pop.
+func claimedBy(r store.PopResult, err error) ([]store.Popped, error) { return r.Claimed, err }
+
+// must returns the result of a pop that has to succeed.
+func (b *popBench) must(r store.PopResult, err error) store.PopResult {
+	b.t.Helper()
+	require.NoError(b.t, err)
+	return r
+}
+
 func (b *popBench) specific(queue, partition string, p store.Pop) []span {
 	b.t.Helper()
-	popped, err := b.store.PopSpecific(b.t.Context(), queue, partition, p)
-	require.NoError(b.t, err)
-	return spans(popped)
+	return spans(b.must(b.store.PopSpecific(b.t.Context(), queue, partition, p)).Claimed)
 }
 
 func (b *popBench) wildcard(queue string, p store.Pop) []span {
 	b.t.Helper()
-	popped, err := b.store.PopWildcard(b.t.Context(), queue, p)
-	require.NoError(b.t, err)
-	return spans(popped)
+	return spans(b.must(b.store.PopWildcard(b.t.Context(), queue, p)).Claimed)
 }
 
 func (b *popBench) discover(namespace, task string, p store.Pop) []span {
 	b.t.Helper()
-	popped, err := b.store.PopDiscover(b.t.Context(), namespace, task, p)
-	require.NoError(b.t, err)
-	return spans(popped)
+	return spans(b.must(b.store.PopDiscover(b.t.Context(), namespace, task, p)).Claimed)
 }
 
-func (b *popBench) list(queue string, partitions []string, p store.Pop) store.PopListResult {
+func (b *popBench) list(queue string, partitions []string, p store.Pop) store.PopResult {
 	b.t.Helper()
-	result, err := b.store.PopList(b.t.Context(), queue, partitions, false, p)
-	require.NoError(b.t, err)
-	return result
+	return b.must(b.store.PopList(b.t.Context(), queue, partitions, false, p))
+}
+
+// searches returns the three ways in which the database can find a partition, by name.
+func (b *popBench) searches(namespace, queue, partition string) map[string]func(store.Pop) store.PopResult {
+	ctx := b.t.Context()
+	return map[string]func(store.Pop) store.PopResult{
+		"partition": func(p store.Pop) store.PopResult { return b.must(b.store.PopSpecific(ctx, queue, partition, p)) },
+		"queue":     func(p store.Pop) store.PopResult { return b.must(b.store.PopWildcard(ctx, queue, p)) },
+		"labels":    func(p store.Pop) store.PopResult { return b.must(b.store.PopDiscover(ctx, namespace, "", p)) },
+	}
 }
 
 // hold runs statements in a transaction of another session that stays open until
@@ -183,7 +195,7 @@ func (b *popBench) inTx(fn func(ctx context.Context, tx pgx.Tx) error) {
 	}))
 }
 
-// registered registers a group on a queue, which PopMulti requires.
+// registered registers a group on a queue without a pop.
 func (b *popBench) registered(queue, group string) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.consumer_groups_metadata
@@ -207,7 +219,7 @@ func (b *popBench) partitions(n int64, partitions ...string) map[string]uuid.UUI
 }
 
 // neutral clears the ids and timestamps, which differ between two equal partitions.
-func neutral(r store.PopListResult) store.PopListResult {
+func neutral(r store.PopResult) store.PopResult {
 	for i := range r.Claimed {
 		r.Claimed[i].PartitionID = uuid.Nil
 		for k := range r.Claimed[i].Segments {

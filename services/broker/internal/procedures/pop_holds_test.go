@@ -29,14 +29,14 @@ func TestNoPopClaimsAHeldPartition(t *testing.T) {
 		b.start(pid, "g", -1)
 		b.exec(tt.hold)
 		for _, autoAck := range []bool{false, true} {
-			var miss store.PopMiss
 			p := popArgs("g", 10)
-			p.AutoAck, p.Miss = autoAck, &miss
+			p.AutoAck = autoAck
 			require.Empty(t, b.wildcard("q", p), tt.name)
 			require.Empty(t, b.discover("", "", p), tt.name)
-			require.Empty(t, b.specific("q", "p", p), tt.name)
-			require.False(t, miss.Contended, tt.name)
-			require.Equal(t, tt.ends, miss.Due > time.Minute, tt.name)
+			r := b.must(b.store.PopSpecific(t.Context(), "q", "p", p))
+			require.Empty(t, r.Claimed, tt.name)
+			require.False(t, r.Miss.Contended, tt.name)
+			require.Equal(t, tt.ends, r.Miss.Due > time.Minute, tt.name)
 			state := b.list("q", []string{"p"}, p).States[0]
 			require.Equal(t, store.StateHeld, state.State, tt.name)
 			require.Equal(t, tt.ends, state.Delayed > time.Minute, tt.name)

@@ -49,8 +49,8 @@ func TestAClaimSearchesByNameOnlyWithoutAnID(t *testing.T) {
 			return n
 		}
 		before := searches()
-		tag, err := tx.Exec(ctx, `SELECT FROM queen.log_pop_list_v3($1, 'q', 'g', '{a,b,c}', '{w}', '{9}', '{9999}', '{0}', '{f}', FALSE, 0, TRUE,
-			'all', '', FALSE, NULL, FALSE, NULL, NULL, NULL, 0, ARRAY[$2, NULL, $3]::uuid[])`, store.DefaultTenant(), pids["a"], pids["c"])
+		tag, err := tx.Exec(ctx, `SELECT FROM queen.log_pop_list_v4($1, 'g', 'w', 9, 9999, 0, FALSE, 0, 'all', '', NULL, FALSE,
+			NULL, NULL, NULL, 0, 'q', '{a,b,c}', ARRAY[$2, NULL, $3]::uuid[], FALSE)`, store.DefaultTenant(), pids["a"], pids["c"])
 		require.NoError(t, err)
 		require.EqualValues(t, 3, tag.RowsAffected())
 		require.Equal(t, 1, searches()-before)

@@ -105,7 +105,7 @@ func header(rng *rand.Rand, n int) []byte {
 }
 
 // ordered clears the fields that differ between two equal queues, and sorts the states.
-func ordered(r store.PopListResult) store.PopListResult {
+func ordered(r store.PopResult) store.PopResult {
 	r = neutral(r)
 	for i := range r.States {
 		if !r.States[i].Until.IsZero() {
@@ -137,7 +137,7 @@ func listArgs(budget, partitions int) store.Pop {
 	return p
 }
 
-func states(r store.PopListResult) map[string]string {
+func states(r store.PopResult) map[string]string {
 	out := map[string]string{}
 	for _, s := range r.States {
 		out[s.Partition] = s.State

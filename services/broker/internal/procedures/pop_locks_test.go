@@ -43,7 +43,7 @@ func (b *popBench) withinLockBound(query string) (n int) {
 
 // These pops of group g return the number of partitions that they served.
 const (
-	discoverAll = `SELECT cardinality(blobs) FROM queen.log_pop_discover_bin_v1('ns', '', 'g', 1000, 60, 'w', TRUE, 0, 'all', '')`
+	discoverAll = `SELECT jsonb_array_length(queen.log_pop_discover_wire_v1('ns', '', 'g', 1000, 60, 'w', TRUE, 0, 'all', '') -> 'partitions')`
 	wildcardAll = `SELECT cardinality(blobs) FROM queen.log_pop_wildcard_bin_v1('q1', 'g', 1000, 60, 'w', TRUE, 0, 'all', '')`
 	listAll     = `SELECT cardinality(blobs) FROM queen.log_pop_list_v1('q1', 'g',
 		ARRAY(SELECT 'p' || n FROM generate_series(1, 64) AS n), 1000, 60, 'w', TRUE, 0, 'all', '')`
@@ -137,16 +137,14 @@ func TestEmptyPopReportsContention(t *testing.T) {
 	b := setupPop(t)
 	b.spread(1, 1)
 	misses := func(group string) (m [3]store.PopMiss) {
-		p := popArgs(group, 1)
-		p.Miss = &m[0]
-		require.Empty(t, b.specific("q1", "p1", p))
-		p.Miss = &m[1]
-		require.Empty(t, b.wildcard("q1", p))
-		p.Miss = &m[2]
-		require.Empty(t, b.discover("ns", "", p))
+		for i, route := range []string{"partition", "queue", "labels"} {
+			r := b.searches("ns", "q1", "p1")[route](popArgs(group, 1))
+			require.Empty(t, r.Claimed, route)
+			m[i] = r.Miss
+		}
 		return m
 	}
-	const first = `SELECT queen.log_pop_discover_bin_v1('ns', '', '%s', 1, 60, 'first', FALSE, 1, 'all', '')`
+	const first = `SELECT queen.log_pop_discover_wire_v1('ns', '', '%s', 1, 60, 'first', FALSE, 1, 'all', '')`
 	contended := store.PopMiss{Contended: true}
 
 	release := b.hold(fmt.Sprintf(first, "g"))

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
 
@@ -34,22 +35,26 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	_, _ = rand.Read(blob)
 	const chunks = 6
 	size := longtest.Pick(300, 3000) // segments of a deep partition, and idle partitions of a queue
+	byName := func(queue, group string, budget int, mode, from string) string {
+		return fmt.Sprintf(`SELECT r_blob FROM queen.log_pop_search_v1('%s', '%s', 'w', %d, 0, 60, TRUE, 1, '%s', '%s', NULL, FALSE,
+			NULL, NULL, NULL, 0, '%s', 'deep', '', '', FALSE)`, store.DefaultTenant(), group, budget, mode, from, queue)
+	}
 	pops := []struct {
 		name, call string
 		rows       int64 // delivered segments
 	}{
 		{"one message", `SELECT r_blob FROM queen.log_pop_v1('q', 'deep', 'g1', 1, 60, 'w', TRUE)`, 1},
-		{"one message, bin", `SELECT blobs FROM queen.log_pop_specific_bin_v1('q', 'deep', 'g2', 1, 60, 'w', TRUE, 'all', '')`, 1},
-		{"seven segments", `SELECT blobs FROM queen.log_pop_specific_bin_v1('q', 'deep', 'g3', 70, 60, 'w', TRUE, 'all', '')`, 7},
+		{"one message, by a search", byName("q", "g2", 1, "all", ""), 1},
+		{"seven segments", byName("q", "g3", 70, "all", ""), 7},
 		{"list", `SELECT blobs FROM queen.log_pop_list_v1('q', 'g4', ARRAY['deep', 'deeper'], 70, 60, 'w', TRUE, 2, 'all', '')`, 7},
 		{"wildcard", `SELECT blobs FROM queen.log_pop_wildcard_bin_v1('q', 'g5', 10, 60, 'w', TRUE, 1, 'all', '')`, 1},
-		{"delayed", `SELECT blobs FROM queen.log_pop_specific_bin_v1('delayed', 'deep', 'g6', 10, 60, 'w', TRUE, 'all', '')`, 1},
-		{"since a time before everything", `SELECT blobs FROM queen.log_pop_specific_bin_v1('q', 'deep', 'g10', 10, 60, 'w', TRUE, 'all', '2000-01-01')`, 1},
-		{"new, far from the head", `SELECT blobs FROM queen.log_pop_specific_bin_v1('q', 'deep', 'g7', 10, 60, 'w', TRUE, 'new', '')`, 0},
-		{"since a time after everything", `SELECT blobs FROM queen.log_pop_specific_bin_v1('q', 'deep', 'g8', 10, 60, 'w', TRUE, 'all', '2099-01-01')`, 0},
+		{"delayed", byName("delayed", "g6", 10, "all", ""), 1},
+		{"since a time before everything", byName("q", "g10", 10, "all", "2000-01-01"), 1},
+		{"new, far from the head", byName("q", "g7", 10, "new", ""), 0},
+		{"since a time after everything", byName("q", "g8", 10, "all", "2099-01-01"), 0},
 	}
-	const shared = `SELECT r_blob FROM queen.log_pop_list_v3('00000000-0000-0000-0000-000000000001', 'q', 'g9', '{deep,deeper}', '{w,w}', '{1,1}',
-		'{100000,100000}', '{0,0}', '{f,f}', FALSE, 0, FALSE, NULL, NULL, FALSE, NULL, FALSE, NULL, NULL, NULL, 0)`
+	const leasing = `SELECT r_blob FROM queen.log_pop_list_v4('00000000-0000-0000-0000-000000000001', 'g9', 'w', 2, 100000, 0, FALSE, 0, NULL, NULL,
+		NULL, FALSE, NULL, NULL, NULL, 0, 'q', '{deep,deeper}', NULL, FALSE)`
 	const push = `SELECT queen.log_push_multi_v1(ARRAY['names', 'names'], ARRAY['%s', '%s'], ARRAY[1, 1],
 		ARRAY[substr(sha256(''), 1, 16), substr(sha256(''), 1, 16)], ARRAY[-2, -2], ARRAY['1', '1']::bytea[])`
 	for _, queue := range []string{"q", "delayed"} {
@@ -84,7 +89,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 		}
 	}
 	for range 3 {
-		b.rowsRead(session, "log_partitions", shared)
+		b.rowsRead(session, "log_partitions", leasing)
 		run(fmt.Sprintf(push, "a", "b"))
 	}
 	b.exec(`INSERT INTO queen.log_segments
@@ -102,7 +107,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 			assert.LessOrEqual(t, after.chunks-before.chunks, p.rows*(chunks+1), "%s: chunks read", name)
 			assert.GreaterOrEqual(t, after.chunks-before.chunks, p.rows*chunks, "%s: delivered", name)
 		}
-		assert.Less(t, b.rowsRead(session, "log_segments", shared), int64(20), "shared, statistics of %s: rows read", known)
+		assert.Less(t, b.rowsRead(session, "log_segments", leasing), int64(20), "leasing, statistics of %s: rows read", known)
 	}
 	popAll("an empty table")
 	b.exec(`ANALYZE queen.log_segments`)
@@ -112,7 +117,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 		SELECT q.id, 'idle-' || g, 'epoch' FROM queen.queues AS q, generate_series(1, $1::int) AS g`, size)
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group)
 		SELECT id, 'g9' FROM queen.log_partitions ON CONFLICT DO NOTHING`)
-	for _, call := range []string{pops[3].call, shared, fmt.Sprintf(push, "c", "d")} {
+	for _, call := range []string{pops[3].call, leasing, fmt.Sprintf(push, "c", "d")} {
 		for _, table := range []string{"log_partitions", "log_consumers"} {
 			require.Less(t, b.rowsRead(session, table, call), int64(20), "%s: rows of %s", call, table)
 		}

@@ -55,7 +55,7 @@ func TestCachedSegmentsAreNotSentAgain(t *testing.T) {
 	b.lay("q", "p2", laid{0, 1, hour, []byte("three")})
 	p := popArgs("g", 10)
 	p.AutoAck, p.Budget = true, 1
-	first, err := b.store.PopSpecific(t.Context(), "q", "p", p)
+	first, err := claimedBy(b.store.PopSpecific(t.Context(), "q", "p", p))
 	require.NoError(t, err)
 	seg := first[0].Segments[0]
 	require.Equal(t, "one", string(seg.Blob))
@@ -68,21 +68,17 @@ func TestCachedSegmentsAreNotSentAgain(t *testing.T) {
 		"another partition": {PartitionID: uuid.New(), CreatedAt: seg.CreatedAt},
 	} {
 		p.Group, p.Known = name, []store.KnownSegment{known}
-		popped, err := b.store.PopSpecific(t.Context(), "q", "p", p)
+		popped, err := claimedBy(b.store.PopSpecific(t.Context(), "q", "p", p))
 		require.NoError(t, err)
 		require.Equal(t, "one", string(popped[0].Segments[0].Blob), name)
 	}
 	p.Known, p.Budget, p.MaxPartitions = []store.KnownSegment{held}, 10, 2
-	for i, pop := range []func() ([]store.Popped, error){
-		func() ([]store.Popped, error) { return b.store.PopSpecific(t.Context(), "q", "p", p) },
-		func() ([]store.Popped, error) {
-			result, err := b.store.PopList(t.Context(), "q", []string{"p", "p2"}, false, p)
-			return result.Claimed, err
-		},
+	for i, pop := range []func(store.Pop) store.PopResult{
+		b.searches("", "q", "p")["partition"],
+		func(p store.Pop) store.PopResult { return b.list("q", []string{"p", "p2"}, p) },
 	} {
 		p.Group = fmt.Sprint("g", i)
-		popped, err := pop()
-		require.NoError(t, err)
+		popped := pop(p).Claimed
 		require.Nil(t, popped[0].Segments[0].Blob)
 		require.Equal(t, []int{0, 3, 3}, []int{popped[0].Segments[0].Start, popped[0].Segments[0].Take, popped[0].Segments[0].Count})
 		require.Equal(t, "two", string(popped[0].Segments[1].Blob))

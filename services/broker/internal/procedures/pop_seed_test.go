@@ -26,9 +26,10 @@ func (b *popBench) subscribeAmong(partitions int) (pending bool) {
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start)
 		SELECT q.id, 'l' || g, 4, 5 FROM queen.queues AS q, generate_series(4, $1) AS g`, partitions)
 	p := popArgs("g", 5)
-	p.SubMode, p.Seeding = "new", func() { pending = true }
-	require.Empty(b.t, b.wildcard("q", p))
-	return pending
+	p.SubMode = "new"
+	r := b.must(b.store.PopWildcard(b.t.Context(), "q", p))
+	require.Empty(b.t, r.Claimed)
+	return r.Seeding
 }
 
 // subscribePaged leaves group g with all pages pending. The short form avoids creating enough

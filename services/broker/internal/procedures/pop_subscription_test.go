@@ -202,7 +202,7 @@ func TestConcurrentFirstPopsOfANewGroupDeliverNothingOldAndLoseNothingNew(t *tes
 	first, ctx := errgroup.WithContext(t.Context())
 	for range 8 {
 		first.Go(func() error {
-			popped, err := b.store.PopWildcard(ctx, "q", p)
+			popped, err := claimedBy(b.store.PopWildcard(ctx, "q", p))
 			add(popped)
 			return err
 		})
@@ -217,7 +217,7 @@ func TestConcurrentFirstPopsOfANewGroupDeliverNothingOldAndLoseNothingNew(t *tes
 	}
 	b.push(segs...)
 	for {
-		popped, err := b.store.PopWildcard(t.Context(), "q", p)
+		popped, err := claimedBy(b.store.PopWildcard(t.Context(), "q", p))
 		require.NoError(t, err)
 		if len(popped) == 0 {
 			break

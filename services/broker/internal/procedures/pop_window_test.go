@@ -35,24 +35,20 @@ func TestAWindowRunsFromTheOldestUnconsumedMessage(t *testing.T) {
 		b.option(name, "namespace", name)
 		b.option(name, "window_buffer", window)
 		b.option(name, "delayed_processing", c.delay)
-		for route, pop := range map[string]func(store.Pop) []span{
-			"partition": func(p store.Pop) []span { return b.specific(name, "p", p) },
-			"queue":     func(p store.Pop) []span { return b.wildcard(name, p) },
-			"discovery": func(p store.Pop) []span { return b.discover(name, "", p) },
-			"list": func(p store.Pop) []span {
-				r := b.list(name, []string{"p"}, p)
-				*p.Miss = store.PopMiss{Contended: r.States[0].Locked, Due: r.States[0].Delayed}
-				return spans(r.Claimed)
-			},
-		} {
+		pops := b.searches(name, name, "p")
+		pops["list"] = func(p store.Pop) store.PopResult {
+			r := b.list(name, []string{"p"}, p)
+			r.Miss = store.PopMiss{Contended: r.States[0].Locked, Due: r.States[0].Delayed}
+			return r
+		}
+		for route, pop := range pops {
 			if c.committed != noCursor {
 				b.start(pid, route, c.committed)
 			}
-			p := popArgs(route, 100)
-			p.Miss = new(store.PopMiss)
-			require.Equal(t, c.want, pop(p), "%s, by %s", name, route)
-			require.False(t, p.Miss.Contended, "%s, by %s", name, route)
-			require.InDelta(t, c.due.Minutes(), p.Miss.Due.Minutes(), 5, "%s, by %s", name, route)
+			r := pop(popArgs(route, 100))
+			require.Equal(t, c.want, spans(r.Claimed), "%s, by %s", name, route)
+			require.False(t, r.Miss.Contended, "%s, by %s", name, route)
+			require.InDelta(t, c.due.Minutes(), r.Miss.Due.Minutes(), 5, "%s, by %s", name, route)
 		}
 	}
 }

@@ -16,7 +16,7 @@ func TestAReturnedLeaseCountsNoDelivery(t *testing.T) {
 	_, err := s.PushBundle(ctx, []store.PushSegment{spooled("p", "a")}, store.WaitForLocks)
 	require.NoError(t, err)
 	for worker, known := range map[string]bool{"known": true, "lost": false, "lost too": false} {
-		claimed, err := s.PopSpecific(ctx, "q", "p", store.Pop{Tenant: store.DefaultTenant(), Group: "g", Budget: 1, Worker: worker, SubMode: "all"})
+		claimed, err := claimedBy(s.PopSpecific(ctx, "q", "p", store.Pop{Tenant: store.DefaultTenant(), Group: "g", Budget: 1, Worker: worker, SubMode: "all"}))
 		require.NoError(t, err)
 		require.Len(t, claimed, 1)
 		require.Equal(t, 1, claimed[0].DeliveryAttempt)

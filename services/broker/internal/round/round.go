@@ -32,7 +32,7 @@ type Claim struct {
 	Done func(err error)
 
 	// Result is set unless there is an error or the claim was declined.
-	Result   store.PopListResult
+	Result   store.PopResult
 	Declined Declined
 }
 

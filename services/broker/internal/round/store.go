@@ -28,8 +28,6 @@ const (
 	claimStatement = `SELECT * FROM queen.log_pop_round_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)`
 
 	codeSerialization = "40001"
-	// timeLayout is the format of store.PoppedSegment.CreatedAt.
-	timeLayout = "2006-01-02T15:04:05.000000Z"
 )
 
 // DB is the Store of a broker.
@@ -140,7 +138,7 @@ func claimArguments(claims []*Claim) []any {
 			var base pgtype.Int8
 			var at pgtype.Timestamptz
 			if i := slices.IndexFunc(c.Known, func(k store.KnownSegment) bool { return k.PartitionID == id }); i >= 0 {
-				t, err := time.Parse(timeLayout, c.Known[i].CreatedAt)
+				t, err := time.Parse(store.CreatedAtLayout, c.Known[i].CreatedAt)
 				base, at = pgtype.Int8{Int64: c.Known[i].Base, Valid: true}, pgtype.Timestamptz{Time: t, Valid: err == nil}
 			}
 			ids, knownBases, knownTimes = append(ids, idOrNull(id)), append(knownBases, base), append(knownTimes, at)
@@ -177,7 +175,7 @@ var errOutOfOrder = errors.New("the rows of the claims are out of order") // onl
 
 func (w *Work) readClaims(rows pgx.Rows) error {
 	for _, c := range w.Claims {
-		c.Result, c.Declined = store.PopListResult{}, ForGroup
+		c.Result, c.Declined = store.PopResult{}, ForGroup
 	}
 	var r claimRow
 	claims, before, last := w.Claims, 0, int32(0) // before counts the candidates of earlier claims
@@ -216,7 +214,7 @@ func (r *claimRow) addTo(c *Claim, name string, first bool) error {
 			return errOutOfOrder
 		}
 		p.Segments = append(p.Segments, store.PoppedSegment{
-			Base: r.base.Int64, Start: int(r.start.Int32), Take: int(r.take.Int32), Count: int(r.count.Int32), CreatedAt: r.at.Time.UTC().Format(timeLayout), Blob: r.blob,
+			Base: r.base.Int64, Start: int(r.start.Int32), Take: int(r.take.Int32), Count: int(r.count.Int32), CreatedAt: r.at.Time.UTC().Format(store.CreatedAtLayout), Blob: r.blob,
 		})
 	}
 	if first {

@@ -92,7 +92,7 @@ func (r *run) pop() {
 	popped, err := r.b.Store.PopSpecific(r.ctx(), r.queue, name, p)
 	require.NoError(r, err)
 	if !l.exists() {
-		require.Empty(r, popped)
+		require.Empty(r, popped.Claimed)
 		return
 	}
 	before, known := l.cursors[group]
@@ -100,7 +100,7 @@ func (r *run) pop() {
 		before = -1
 	}
 	var got []int64
-	for _, p := range popped {
+	for _, p := range popped.Claimed {
 		for _, s := range p.Segments {
 			for i := range s.Take {
 				got = append(got, s.Base+int64(s.Start+i))
