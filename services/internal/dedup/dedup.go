@@ -84,8 +84,7 @@ type Deps struct {
 	Now    func() time.Time // default time.Now
 }
 
-// Cache holds the dedup windows of partitions. It is safe for concurrent use. A nil *Cache verifies
-// nothing.
+// Cache holds the dedup windows of partitions. It is safe for concurrent use.
 type Cache struct {
 	cfg     Config
 	store   Store
@@ -106,11 +105,8 @@ type queueKey struct {
 	queue  string
 }
 
-// Bytes returns the approximate memory use of the cache, or 0 if it is nil.
+// Bytes returns the approximate memory use of the cache.
 func (c *Cache) Bytes() int64 {
-	if c == nil {
-		return 0
-	}
 	return c.used.Load()
 }
 
@@ -139,7 +135,7 @@ func New(cfg Config, deps Deps) (*Cache, error) {
 // lock-free reads, to load a cold partition or to catch up with other writers, and it needs no
 // admission slot. It never fails, because SQL checks whatever the cache could not.
 func (c *Cache) Mark(ctx context.Context, partition Partition, hashes []byte) Mark {
-	if c == nil || len(hashes) < hashSize {
+	if len(hashes) < hashSize {
 		return unverified()
 	}
 	q := c.queries.get(hashes)
@@ -158,7 +154,7 @@ func (c *Cache) Mark(ctx context.Context, partition Partition, hashes []byte) Ma
 
 // TryMark is like Mark, but returns false instead of reading from the database.
 func (c *Cache) TryMark(partition Partition, hashes []byte) (m Mark, ok bool) {
-	if c == nil || len(hashes) < hashSize {
+	if len(hashes) < hashSize {
 		return unverified(), true
 	}
 	q := c.queries.get(hashes)
@@ -197,7 +193,7 @@ func (c *Cache) listSuspects(m Mark, q *query) (Mark, bool) {
 // Wrote records a segment that this broker has committed, with its base offset and hashes as
 // stored. It ignores partitions that are not cached.
 func (c *Cache) Wrote(partition Partition, id uuid.UUID, base int64, createdAt time.Time, hashes []byte) {
-	if c == nil || len(hashes) < hashSize {
+	if len(hashes) < hashSize {
 		return
 	}
 	if e := c.find(partition); e != nil {
@@ -211,9 +207,6 @@ func (c *Cache) QueueChanged(tenant uuid.UUID, queue string, _ bool) { c.ForgetQ
 
 // ForgetQueue drops the partitions and the cached window of a queue that was deleted or configured.
 func (c *Cache) ForgetQueue(tenant uuid.UUID, queue string) {
-	if c == nil {
-		return
-	}
 	c.windowless.Remove(queueKey{tenant, queue})
 	for _, partition := range c.known(func(l Partition) bool { return l.Tenant == tenant && l.Queue == queue }) {
 		c.remove(partition)
@@ -222,9 +215,6 @@ func (c *Cache) ForgetQueue(tenant uuid.UUID, queue string) {
 
 // Reset drops all partitions, as after a failover that may have assigned their offsets again.
 func (c *Cache) Reset() {
-	if c == nil {
-		return
-	}
 	c.windowless.Purge()
 	for _, partition := range c.known(func(Partition) bool { return true }) {
 		c.remove(partition)

@@ -15,14 +15,6 @@ import (
 	"github.com/queenmq/queen/services/internal/store"
 )
 
-func TestNilCacheVerifiesNothing(t *testing.T) {
-	t.Parallel()
-	var c *Cache
-	require.Equal(t, Mark{Verified: store.VerifiedNone}, c.Mark(t.Context(), partition, hash(1)))
-	c.Wrote(partition, uuid.New(), 0, time.Now(), hash(1))
-	c.ForgetQueue(partition.Tenant, partition.Queue)
-}
-
 func TestNewRejectsInvalidLimits(t *testing.T) {
 	t.Parallel()
 	for _, cfg := range []Config{{}, {Bytes: -1}, {Bytes: 1, Wait: -1}, {Bytes: 1, Readers: -1}} {
@@ -92,10 +84,6 @@ func TestTryMarkReadsNothing(t *testing.T) {
 	m, ok := b.TryMark(partition, hashes(1))
 	require.True(t, ok)
 	require.Len(t, m.Suspects, 1)
-	var off *Cache
-	m, ok = off.TryMark(partition, hashes(1))
-	require.True(t, ok)
-	require.Equal(t, store.VerifiedNone, m.Verified)
 }
 
 // Invariant generated-ids: generated ids are not looked up, but a client may send one back later.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"flag"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"os"
@@ -105,6 +106,20 @@ func marked(s store.PushSegment, m dedup.Mark) store.PushSegment {
 	return s
 }
 
+// unreadable fails every read of a cache.
+type unreadable struct{ dedup.Store }
+
+func (unreadable) DedupStates(context.Context, []store.DedupQuery, int, int) ([]*store.DedupState, error) {
+	return nil, io.ErrUnexpectedEOF
+}
+
+// blindCache returns a cache that verifies nothing.
+func blindCache(t require.TestingT) *dedup.Cache {
+	c, err := dedup.New(dedup.Config{Bytes: 1 << 20}, dedup.Deps{Store: unreadable{}, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	return c
+}
+
 // push submits a segment with its watermark, and notifies the cache if it was stored.
 func (w *world) push(t require.TestingT, c *dedup.Cache, l dedup.Partition, s store.PushSegment) store.PushVerdict {
 	v, err := w.store.PushBundle(context.Background(), []store.PushSegment{s}, store.WaitForLocks)
@@ -195,7 +210,7 @@ func TestCachesNeverChangeAResult(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		number++
 		l := dedup.Partition{Tenant: store.DefaultTenant(), Queue: fmt.Sprint("q", number), Partition: "p"}
-		caches := []*dedup.Cache{w.cache(t, 64<<20), w.cache(t, 64<<20), w.cache(t, 1), nil}
+		caches := []*dedup.Cache{w.cache(t, 64<<20), w.cache(t, 64<<20), w.cache(t, 1), blindCache(t)}
 		type waiting struct {
 			cache *dedup.Cache
 			ids   []uint64
@@ -296,7 +311,7 @@ func TestBrokersThatRaceStoreEveryIDOnce(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	l := dedup.Partition{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}
-	caches := []*dedup.Cache{w.cache(t, 1<<20), w.cache(t, 1<<20), w.cache(t, 1), nil}
+	caches := []*dedup.Cache{w.cache(t, 1<<20), w.cache(t, 1<<20), w.cache(t, 1), blindCache(t)}
 	ids := longtest.Pick[uint64](100, 400)
 	var drawn sync.Map
 	var writers errgroup.Group
@@ -340,7 +355,7 @@ func TestBrokersThatRaceStoreEveryIDOnce(t *testing.T) {
 
 // history inserts the sidecar rows of a long window directly.
 func (w *world) history(t require.TestingT, l dedup.Partition, rows, frames int) uuid.UUID {
-	v := w.push(t, nil, l, segmentOf(l, []uint64{1}))
+	v := w.push(t, blindCache(t), l, segmentOf(l, []uint64{1}))
 	const chunk = 20_000 // rows per statement
 	for from := 0; from < rows; from += chunk {
 		w.exec(t, `INSERT INTO queen.log_txns

@@ -84,9 +84,6 @@ func (c *Cache) acquireReader(ctx context.Context) (done func(), err error) {
 // Refresh reads the states of those partitions that are unknown or expired, in one query. A caller
 // with many partitions calls it before TryMark or Mark, which would read each state separately.
 func (c *Cache) Refresh(ctx context.Context, partitions []Partition) {
-	if c == nil {
-		return
-	}
 	now := c.now()
 	var stale []*entry
 	for _, partition := range partitions {

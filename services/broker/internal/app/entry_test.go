@@ -103,9 +103,9 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 	require.Empty(t, f.consume(at, ""))
 
 	fetched := must(f, func(c *entry.Call) (*deliver.FetchResult, error) {
-		return f.core.Messages.Fetch(ctx, c, wire.Fetch{Entries: []wire.FetchEntry{{Queue: at.Queue, Offset: 1}}}, nil)
+		return f.core.Messages.Fetch(ctx, c, wire.Fetch{Entries: []wire.FetchEntry{{Queue: at.Queue, Offset: 1}}}, payloads{})
 	})
-	require.Equal(t, `2`, string(fetched.Entries[0].Messages[0].Payload))
+	require.Equal(t, `2`, string(fetched.Buffer.Bytes))
 	fetched.Release()
 
 	head := admin.Scope{Queue: at.Queue, Group: at.Group, Partition: wire.DefaultPartition}
@@ -195,7 +195,7 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 		return c.AdmitTransaction(ctx, &wire.TxRequest{Ops: []wire.TxOp{{Push: wire.PushItem{Queue: long, Payload: []byte("1")}}}})
 	}
 	fetches := func(c *entry.Call) error {
-		return errorOf(f.core.Messages.Fetch(ctx, c, wire.Fetch{Entries: []wire.FetchEntry{{Queue: long}}}, nil))
+		return errorOf(f.core.Messages.Fetch(ctx, c, wire.Fetch{Entries: []wire.FetchEntry{{Queue: long}}}, payloads{}))
 	}
 	pauses := func(c *entry.Call) error {
 		return errorOf(f.admin.Pause(ctx, c, admin.Scope{Queue: "q", Group: "g"}, time.Unix(1e9, 0)))
@@ -279,4 +279,15 @@ func TestEngineAndHTTPShareTheBudgets(t *testing.T) {
 		hold.Release()
 	}
 	require.NoError(t, f.as(entry.Admin, small.call))
+}
+
+// payloads encodes a fetch as the payloads of its first entry.
+type payloads struct{}
+
+func (payloads) Append(dst []byte, _ bool, m *wire.FetchRecord) []byte {
+	return append(dst, m.Payload...)
+}
+
+func (payloads) Finish(dst []byte, r *deliver.FetchResult) []byte {
+	return append(dst, r.Entries[0].Records...)
 }

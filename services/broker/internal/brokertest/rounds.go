@@ -3,6 +3,7 @@ package brokertest
 import (
 	"context"
 
+	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/services/broker/internal/limits"
@@ -18,6 +19,10 @@ type RoundStore struct {
 	Claim func(ctx context.Context, claims []*round.Claim) error
 	// AbortsAcks has every round with acks fail, which leaves them to a transaction of their own, so that Ack sees them once.
 	AbortsAcks bool
+
+	// The sources of work, as in round.Deps.
+	WritePushes func(r *round.Round)
+	TakeClaims  func(pushed []store.PushSegment) []*round.Claim
 }
 
 // Commit implements round.Store.
@@ -42,7 +47,17 @@ func (s RoundStore) AckWhole(ctx context.Context, rows []store.AckRow) ([]store.
 	return s.Ack(ctx, rows)
 }
 
-// Rounds returns a Runner without metrics, for three rounds at once.
-func Rounds(gate *limits.Admission, s round.Store) *round.Runner {
-	return round.New(3, round.Deps{Store: s, Admission: gate, Meter: noop.Meter{}})
+// Rounds returns a Runner without metrics, for three rounds at once. Without the sources of s, it has only acks.
+func Rounds(gate *limits.Admission, s RoundStore) *round.Runner {
+	deps := round.Deps{
+		Store: s, Admission: gate, Meter: noop.Meter{}, WritePushes: s.WritePushes, TakeClaims: s.TakeClaims,
+		Drained: func(uuid.UUID, string) bool { return false },
+	}
+	if deps.WritePushes == nil {
+		deps.WritePushes = func(*round.Round) {}
+	}
+	if deps.TakeClaims == nil {
+		deps.TakeClaims = func([]store.PushSegment) []*round.Claim { return nil }
+	}
+	return round.New(3, deps)
 }

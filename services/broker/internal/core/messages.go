@@ -80,7 +80,7 @@ func (s *Messages) BeginPop(ctx context.Context, call *entry.Call, req deliver.R
 	return s.Pops.Begin(ctx, req)
 }
 
-// Fetch reads partitions from an offset. The encoder may be nil. The caller releases the result.
+// Fetch reads partitions from an offset. The caller releases the result.
 func (s *Messages) Fetch(ctx context.Context, call *entry.Call, req wire.Fetch, encoder deliver.FetchEncoder) (*deliver.FetchResult, error) {
 	if err := call.AdmitFetch(&req); err != nil {
 		return nil, err

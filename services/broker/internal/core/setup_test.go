@@ -141,10 +141,16 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	for _, wrap := range wraps {
 		roundStore = wrap(roundStore)
 	}
-	rounds := round.New(0, round.Deps{Store: roundStore, Admission: gate, Drained: e.hot.Drained, Meter: noop.Meter{}})
-	fuser := produce.NewFuser(produce.FuserDeps{
+	var fuser *produce.Fuser
+	rounds := round.New(0, round.Deps{
+		Store: roundStore, Admission: gate, Drained: e.hot.Drained, Meter: noop.Meter{},
+		WritePushes: func(r *round.Round) { fuser.WritePushes(r) },
+		TakeClaims:  func(pushed []store.PushSegment) []*round.Claim { return e.pop.TakeClaims(pushed) },
+	})
+	windows := brokertest.Dedup(e.store.Store)
+	fuser = produce.NewFuser(produce.FuserDeps{
 		Rounds: rounds, Store: e.store.Store, Finder: produce.Finder{DB: db, Store: e.store.Store, Reader: reader}, Settings: options, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer,
-		Stored: e.hot.Stored, Meter: noop.Meter{}, Logger: logger,
+		Stored: e.hot.Stored, Watermarks: windows, Meter: noop.Meter{}, Logger: logger,
 	})
 	e.push = produce.New(brokertest.Defaults(config.Engine{}), produce.Deps{Fuser: fuser, Admission: gate, IDs: ids, Counters: counters, Meter: noop.Meter{}})
 	var registry deliver.Registry = e.registry
@@ -153,7 +159,7 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	}
 	e.pop = deliver.New(brokertest.Pops(v.pops), deliver.Deps{
 		Store: deliver.DB{Store: e.store.Store, Pool: db}, Settings: options, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Rounds: rounds, Announcer: announcer, Registry: registry, IDs: ids,
-		Counters: counters, Meter: noop.Meter{}, Logger: logger,
+		Consumers: deliver.NewConsumers(e.store.Store), Maintenance: func() bool { return false }, Counters: counters, Meter: noop.Meter{}, Logger: logger,
 	})
 	e.ack = settle.New(settle.Config{}, settle.Deps{
 		Store: e.store, Batches: counting{rounds, &e.fullBatches, v.plain}, Registry: e.registry, DeadLetters: filer, Late: late, Admission: gate, Announcer: announcer,
@@ -162,7 +168,7 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	e.quota = brokertest.Quotas(limits.QuotaConfig{}, e.store, logger)
 	e.tx = transact.New(transact.Config{KV: brokertest.Defaults(config.KVLimits{})}, transact.Deps{
 		Store: e.store, Packer: packer, DeadLetters: filer, Late: late, Admission: gate, Announcer: announcer, Registry: e.registry, IDs: ids,
-		Quota: e.quota, Timers: timers.NewEdge(brokertest.Defaults(config.Timers{}), e.quota, ids),
+		Dedup: windows, Quota: e.quota, Timers: timers.NewEdge(brokertest.Defaults(config.Timers{}), e.quota, ids),
 		Counters: counters, Partitions: memo, Meter: noop.Meter{}, Logger: logger,
 	})
 	t.Cleanup(e.pop.Close)
@@ -255,7 +261,10 @@ func (e *engine) try(ctx context.Context, queue string, options ...option) ([]me
 	for _, o := range options {
 		o(&req)
 	}
-	result, err := e.pop.Pop(ctx, req)
+	result, parked, err := e.pop.Begin(ctx, req)
+	if parked != nil {
+		result, err = parked.Wait(ctx)
+	}
 	defer result.Release()
 	var ms []message
 	for _, m := range result.Messages() {

@@ -122,7 +122,7 @@ func (p *popState) claimOnce(ctx context.Context, how mode) error {
 	if p.group != nil {
 		return p.claimInGroup(ctx, how)
 	}
-	if p.inMaintenance() {
+	if p.Maintenance() {
 		return nil
 	}
 	if err := p.admitClaim(ctx); err != nil {
@@ -330,7 +330,7 @@ func (p *popState) outOfTime() error {
 // After its first attempt that is left to the re-check, because the queue may have been deleted.
 func (p *popState) mustRepeat() bool {
 	switch {
-	case p.inMaintenance():
+	case p.Maintenance():
 		return false
 	case !p.deadline.IsZero():
 		return p.miss.Unregistered && !p.waited && time.Now().Before(p.deadline)

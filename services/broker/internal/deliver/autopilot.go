@@ -37,7 +37,7 @@ func (p *popState) autopiloted() bool {
 // messages, until chooseShare lowers that. The caller holds no slot.
 func (p *popState) chooseBatch(ctx context.Context) {
 	q := &p.req.Query
-	if p.chosen = (autopilot{}); !p.autopiloted() || p.inMaintenance() {
+	if p.chosen = (autopilot{}); !p.autopiloted() || p.Maintenance() {
 		return
 	}
 	switch {

@@ -43,7 +43,7 @@ func (p *popState) assumePolicy(ctx context.Context) error {
 		return nil
 	}
 	c.All = p.group.conflates.Load()
-	if c.Any = c.All; c.Asked == c.All || p.waited || p.anyReady() || p.inMaintenance() {
+	if c.Any = c.All; c.Asked == c.All || p.waited || p.anyReady() || p.Maintenance() {
 		return nil
 	}
 	if link, _ := p.route(); link != nil {
@@ -98,7 +98,7 @@ func (p *popState) conclude(ctx context.Context) {
 	}
 	switch {
 	case p.result != nil:
-	case p.inMaintenance():
+	case p.Maintenance():
 		if p.conflation.Asked {
 			p.result = &Result{Paused: true}
 		}

@@ -27,7 +27,7 @@ type ConsumerStore interface {
 	RecordPolls(ctx context.Context, polls []store.Poll) error
 }
 
-// Consumers is safe for concurrent use. A nil Consumers records nothing.
+// Consumers is safe for concurrent use.
 type Consumers struct {
 	store    ConsumerStore
 	flushing sync.Mutex // held throughout a Flush; taken before mu
@@ -51,9 +51,6 @@ func NewConsumers(s ConsumerStore) *Consumers {
 
 // Begin records the start of a pop. The caller passes the result to End.
 func (t *Consumers) Begin(target store.PollTarget) *Activity {
-	if t == nil {
-		return nil
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := t.targets[target]

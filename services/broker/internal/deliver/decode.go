@@ -107,7 +107,7 @@ func (p *popState) decode(ctx context.Context, claimed []store.Popped) error {
 		r.reset()
 		p.scratch.Put(r)
 	}()
-	r.hash, r.keys = p.Registry != nil && !p.req.Query.AutoAck, p.Keys
+	r.hash, r.keys = !p.req.Query.AutoAck, p.Keys
 	r.result, r.encoder, r.dst = result, p.req.Encoder, p.Replies.Get(room)
 	if r.encoder == nil {
 		r.encoder = keepMessages{}

@@ -1,7 +1,10 @@
 // Package deliver claims messages for a request, waits for them if asked to, and hands them to the
 // caller:
 //
-//	result, err := service.Pop(ctx, request)
+//	result, parked, err := service.Begin(ctx, request)
+//	if parked != nil {
+//		result, err = parked.Wait(ctx)
+//	}
 //	defer result.Release()
 //	for _, m := range result.Messages() { ... }
 //

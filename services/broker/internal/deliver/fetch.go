@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -67,11 +66,8 @@ func NewFetcher(deps FetchDeps) *Fetcher {
 }
 
 // Fetch serves one request. It waits up to req.MaxWait for an entry to have records or an error, or
-// until the hub is closed. encoder may be nil. The caller releases the result.
+// until the hub is closed. The caller releases the result.
 func (s *Fetcher) Fetch(ctx context.Context, tenant uuid.UUID, req wire.Fetch, encoder FetchEncoder) (*FetchResult, error) {
-	if encoder == nil {
-		encoder = keepRecords{}
-	}
 	deadline := time.Now().Add(req.MaxWait)
 	r := s.newRead(tenant, req.Entries, encoder)
 	defer r.release()
@@ -123,20 +119,13 @@ func (s *Fetcher) wait(ctx context.Context, r *read, deadline time.Time) error {
 
 // FetchResult is the outcome of a fetch.
 type FetchResult struct {
-	Entries []FetchEntry // in the order of the request
-	Paused  bool         // nothing was read because of pop maintenance
-	Buffer  Buffer       // the output of the FetchEncoder, or the memory of the messages
+	Entries []wire.FetchResult // in the order of the request
+	Paused  bool               // nothing was read because of pop maintenance
+	Buffer  Buffer             // the output of the FetchEncoder
 }
 
 // Release returns the memory of the result to the budget.
 func (r *FetchResult) Release() { r.Buffer.Release() }
-
-// FetchEntry is the outcome for one partition.
-type FetchEntry struct {
-	wire.FetchResult
-	// Messages is set by a fetch without an FetchEncoder. Payloads and headers are valid until Release.
-	Messages []wire.FetchRecord
-}
 
 // FetchEncoder writes messages in the caller's format while their segment is decoded, so that no payload
 // is copied on its way to the caller. The byte limits of a fetch apply to its output. It must not block.
@@ -146,24 +135,6 @@ type FetchEncoder interface {
 	Append(dst []byte, first bool, m *wire.FetchRecord) []byte
 	// Finish appends the whole result. During the call, each entry's Records holds its output of Append.
 	Finish(dst []byte, r *FetchResult) []byte
-}
-
-// keepRecords is the default FetchEncoder, which provides the memory of FetchEntry.Messages.
-type keepRecords struct{}
-
-// Append pads each message, so that the limits also cover its other fields.
-func (keepRecords) Append(dst []byte, _ bool, m *wire.FetchRecord) []byte {
-	m.TransactionID, m.ProducerSub = strings.Clone(m.TransactionID), strings.Clone(m.ProducerSub)
-	return append(Keep(dst, &m.Payload, &m.Headers), make([]byte, recordBytes+len(m.TransactionID))...)
-}
-
-func (keepRecords) Finish(dst []byte, r *FetchResult) []byte {
-	for _, e := range r.Entries {
-		for i := range e.Messages {
-			dst = Keep(dst, &e.Messages[i].Payload, &e.Messages[i].Headers)
-		}
-	}
-	return dst
 }
 
 type fetchMetrics struct{ records, probes *telemetry.Counter }

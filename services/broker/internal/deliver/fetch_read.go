@@ -52,7 +52,7 @@ type read struct {
 	encoder FetchEncoder
 
 	reply, segments limits.Reservation
-	results         []FetchEntry
+	results         []wire.FetchResult
 	records         []byte           // of all entries, in the order in which they were served
 	count           int              // of records
 	record          wire.FetchRecord // the current one; a local variable would escape through the encoder
@@ -77,7 +77,7 @@ func (r *read) release() {
 
 // decided reports whether an entry has records or an error.
 func (r *read) decided() bool {
-	return r.count > 0 || slices.ContainsFunc(r.results, func(e FetchEntry) bool { return e.Error != "" })
+	return r.count > 0 || slices.ContainsFunc(r.results, func(e wire.FetchResult) bool { return e.Error != "" })
 }
 
 // run reads all entries. It starts at a random one, so that the same entries cannot use up every response.
@@ -151,7 +151,7 @@ func (r *read) limits(first int) store.FetchLimits {
 
 // decode turns the result of the statement into r.results.
 func (r *read) decode(ctx context.Context, fetched []store.Fetched, limits store.FetchLimits) {
-	r.results = make([]FetchEntry, len(fetched))
+	r.results = make([]wire.FetchResult, len(fetched))
 	r.records = r.Replies.Get(int(min(estimate(fetched), limits.Bytes)))
 	spans := make([][2]int, len(fetched))
 	for n := range fetched {
@@ -179,10 +179,10 @@ func estimate(fetched []store.Fetched) (n int64) {
 }
 
 // decodeEntry appends the records of an entry to r.records, and returns the rest of its result.
-func (r *read) decodeEntry(ctx context.Context, e *store.FetchEntry, f *store.Fetched, limit int) FetchEntry {
-	result := FetchEntry{FetchResult: wire.FetchResult{
+func (r *read) decodeEntry(ctx context.Context, e *store.FetchEntry, f *store.Fetched, limit int) wire.FetchResult {
+	result := wire.FetchResult{
 		Queue: e.Queue, Partition: e.Partition, PartitionID: f.PartitionID, HasWatermarks: f.State != store.FetchUnknown, High: f.High, Start: f.Start,
-	}}
+	}
 	var damage error
 	switch f.State {
 	case store.FetchUnknown:
@@ -196,7 +196,7 @@ func (r *read) decodeEntry(ctx context.Context, e *store.FetchEntry, f *store.Fe
 	case store.FetchMissing:
 		damage = errors.New("its segment is missing")
 	case store.FetchReady:
-		damage = r.decodeRecords(&result, e, f, limit)
+		damage = r.decodeRecords(e, f, limit)
 	case store.FetchEmpty:
 	}
 	if damage != nil {
@@ -210,7 +210,7 @@ func (r *read) decodeEntry(ctx context.Context, e *store.FetchEntry, f *store.Fe
 // decodeRecords appends records until the entry's share or the limit of the response is reached. The
 // first record of an entry may exceed the former, and the first of the response the latter. Damage is
 // an error only at the entry's offset, so that a reader gets everything before it.
-func (r *read) decodeRecords(result *FetchEntry, e *store.FetchEntry, f *store.Fetched, limit int) error {
+func (r *read) decodeRecords(e *store.FetchEntry, f *store.Fetched, limit int) error {
 	if len(f.Segments) == 0 {
 		return nil
 	}
@@ -230,7 +230,7 @@ func (r *read) decodeRecords(result *FetchEntry, e *store.FetchEntry, f *store.F
 				Offset: next, TransactionID: frame.TransactionID, Payload: store.AsJSON(frame.Payload), Headers: frame.Headers, StoredAt: s.CreatedAt,
 				ID: frame.MessageID, TraceID: frame.TraceID, HasTrace: frame.HasTrace, ProducerSub: frame.ProducerSub,
 			}
-			if !r.add(result, next == first, end) {
+			if !r.add(next == first, end) {
 				return errFull
 			}
 			next++
@@ -248,7 +248,7 @@ func (r *read) decodeRecords(result *FetchEntry, e *store.FetchEntry, f *store.F
 }
 
 // add appends r.record if it is the first of the response, or if r.records stays within end bytes.
-func (r *read) add(to *FetchEntry, first bool, end int) bool {
+func (r *read) add(first bool, end int) bool {
 	size := len(r.records)
 	if r.count > 0 && size+len(r.record.Payload) > end {
 		return false
@@ -256,9 +256,6 @@ func (r *read) add(to *FetchEntry, first bool, end int) bool {
 	grown := r.encoder.Append(r.records, first, &r.record)
 	if r.count > 0 && len(grown) > end {
 		return false
-	}
-	if _, keep := r.encoder.(keepRecords); keep {
-		to.Messages = append(to.Messages, r.record)
 	}
 	r.records = grown
 	r.count++

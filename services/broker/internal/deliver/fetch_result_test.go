@@ -26,6 +26,20 @@ func (s fixedStore) Fetch(context.Context, uuid.UUID, []store.FetchEntry, store.
 	return s.fetched, 0, nil
 }
 
+// asText writes each entry as a line.
+type asText struct{}
+
+func (asText) Append(dst []byte, _ bool, m *wire.FetchRecord) []byte {
+	return fmt.Appendf(dst, "%d:%s=%s ", m.Offset, m.TransactionID, m.Payload)
+}
+
+func (asText) Finish(dst []byte, r *FetchResult) []byte {
+	for _, e := range r.Entries {
+		dst = append(append(dst, e.Records...), '\n')
+	}
+	return dst
+}
+
 func TestResultHoldsEachEntrysShareUntilRelease(t *testing.T) {
 	t.Parallel()
 	packer, err := segment.NewPacker(3)
@@ -44,11 +58,10 @@ func TestResultHoldsEachEntrysShareUntilRelease(t *testing.T) {
 	memory := limits.NewBudget(1 << 20)
 	s := NewFetcher(FetchDeps{Store: stored, Reader: reader, Admission: gate, Replies: NewBufferPool(memory), Maintenance: func() bool { return false }, Meter: noop.Meter{}})
 
-	r, err := s.Fetch(t.Context(), uuid.Nil, wire.Fetch{Entries: make([]wire.FetchEntry, 2)}, nil)
+	r, err := s.Fetch(t.Context(), uuid.Nil, wire.Fetch{Entries: make([]wire.FetchEntry, 2)}, asText{})
 	require.NoError(t, err)
 	clear(s.Replies.Get(leastFetchResponse)[:leastFetchResponse]) // another request reuses the buffer that the fetch has returned
-	require.Equal(t, []wire.FetchRecord{{TransactionID: "a0", Payload: []byte("10")}, {Offset: 1, TransactionID: "b0", Payload: []byte("20")}}, r.Entries[0].Messages)
-	require.Equal(t, []wire.FetchRecord{{TransactionID: "a1", Payload: []byte("11")}}, r.Entries[1].Messages)
+	require.Equal(t, "0:a0=10 1:b0=20 \n0:a1=11 \n", string(r.Buffer.Bytes))
 	require.Positive(t, memory.Used())
 	r.Release()
 	require.Zero(t, memory.Used())

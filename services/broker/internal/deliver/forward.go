@@ -39,7 +39,7 @@ func (p *popState) route() (*peers.Link, peers.Reason) {
 // forwardAttempt has the preferred broker of the queue make an attempt. If done is false, the caller
 // makes it.
 func (p *Parked) forwardAttempt(ctx context.Context) (done bool, err error) {
-	if p.inMaintenance() {
+	if p.Maintenance() {
 		p.forwarded.Close()
 		return true, nil
 	}

@@ -86,7 +86,7 @@ func (g *group) withdraw(p *popState) bool {
 }
 
 // barred reports whether no pop of the group may claim.
-func (g *group) barred() bool { return g.inMaintenance() || g.Suspensions.Known(g.tenant) != nil }
+func (g *group) barred() bool { return g.Maintenance() || g.Suspensions.Known(g.tenant) != nil }
 
 // closed reports whether no pop may wait in a line. A stopping broker still serves the pops that ask.
 func (g *group) closed(line *list.List) bool { return g.barred() || line == &g.parked && g.stopping() }

@@ -87,7 +87,7 @@ func (p *popState) linger(ctx context.Context, window time.Duration, g *batchFil
 		case <-ctx.Done():
 			return false
 		case <-check.C:
-			if p.inMaintenance() || p.Suspensions.Known(p.req.Tenant) != nil || p.full(ctx, g) {
+			if p.Maintenance() || p.Suspensions.Known(p.req.Tenant) != nil || p.full(ctx, g) {
 				return true
 			}
 		}

@@ -52,7 +52,7 @@ const (
 func (p *Parked) Request() Request { return p.req }
 
 // Begin makes one attempt. It returns either the result or a Parked pop, on which the caller must
-// then call OnResult or Wait.
+// then call OnResult or Wait. The caller releases the result. A request whose context has ended claims nothing more.
 func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, error) {
 	worker, err := s.newLeaseID(&req)
 	if err != nil {
@@ -134,7 +134,7 @@ func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 // serve has the preferred broker make an attempt, or makes it here once the batch is worth it.
 func (p *Parked) serve(ctx context.Context, how mode) error {
 	if !p.turn.claimsHere() {
-		if how == skip || p.inMaintenance() {
+		if how == skip || p.Maintenance() {
 			p.forwarded.Close()
 			return nil
 		}
@@ -154,7 +154,7 @@ func (p *Parked) serve(ctx context.Context, how mode) error {
 
 // mayIdle reports whether the request should keep waiting after an attempt.
 func (p *Parked) mayIdle(err error) bool {
-	if err != nil || p.result != nil || p.stopping() || p.inMaintenance() {
+	if err != nil || p.result != nil || p.stopping() || p.Maintenance() {
 		return false
 	}
 	p.mu.Lock()
@@ -204,7 +204,7 @@ func (p *Parked) resume() {
 	switch {
 	case left != nil:
 		p.finish(ctx, left)
-	case p.turn.kind != served && (p.stopping() || p.inMaintenance()), expired && !p.turn.claimsHere():
+	case p.turn.kind != served && (p.stopping() || p.Maintenance()), expired && !p.turn.claimsHere():
 		p.finish(ctx, nil)
 	default:
 		p.run(ctx, p.onWake())

@@ -42,7 +42,7 @@ func (s *Service) ForPeer(woken func()) peers.ServedPop {
 func (r *peerPop) Claim(ctx context.Context, c *peers.Claim, respond func(*peers.Claimed) bool) peers.Reason {
 	r.leaveLine()
 	switch {
-	case r.inMaintenance(), r.stopping():
+	case r.Maintenance(), r.stopping():
 		return peers.Unavailable
 	case !r.joined:
 		r.popState, r.joined = r.newPopState(ctx, Request{Tenant: c.Tenant, Queue: c.Queue, Query: c.Query}, c.Lease), true
@@ -109,7 +109,7 @@ func (p *popState) keepForPeer(ctx context.Context, claimed []store.Popped) erro
 
 // registerForAck records a claim that is small enough for its ack to be forwarded.
 func (p *popState) registerForAck(claimed []store.Popped) {
-	if p.count > peers.MaxMessages || p.Registry == nil {
+	if p.count > peers.MaxMessages {
 		return
 	}
 	var hashes []byte

@@ -23,6 +23,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/broker/internal/signal"
 	"github.com/queenmq/queen/services/internal/collector"
@@ -90,8 +91,11 @@ func setup(t testing.TB, cfg config.Flow) *fixture {
 	b.run(t, b.list.Run)
 	b.svc = deliver.New(brokertest.Pops(cfg), deliver.Deps{
 		Store: b.store, Settings: options, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Registry: b,
-		Rounds: brokertest.Rounds(b.gate, brokertest.RoundStore{Claim: b.store.claimInRound}),
-		IDs:    produce.NewIDs(), Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: slog.New(slog.NewTextHandler(b.log, nil)),
+		Rounds: brokertest.Rounds(b.gate, brokertest.RoundStore{
+			Claim: b.store.claimInRound, TakeClaims: func(pushed []store.PushSegment) []*round.Claim { return b.svc.TakeClaims(pushed) },
+		}),
+		Consumers: deliver.NewConsumers(nil), Maintenance: func() bool { return false },
+		IDs: produce.NewIDs(), Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: slog.New(slog.NewTextHandler(b.log, nil)),
 	})
 	b.run(t, b.svc.Run)
 	quiet := slog.New(slog.DiscardHandler)

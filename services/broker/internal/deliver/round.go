@@ -32,8 +32,8 @@ type forming struct {
 	candidates int
 }
 
-// takeClaims is round.Runner.TakeClaims.
-func (s *Service) takeClaims(pushed []store.PushSegment) []*round.Claim {
+// TakeClaims is round.Deps.TakeClaims.
+func (s *Service) TakeClaims(pushed []store.PushSegment) []*round.Claim {
 	var queues []queueKey
 	pushes := make(map[queueKey][]hotlist.Push, len(pushed))
 	for i := range pushed {
@@ -263,7 +263,7 @@ const leaseCheckWait = 2 * time.Second
 // with queen.ack, which the hot list has to ask the database about. The result is as for
 // hotlist.List.CheckLeases.
 func (s *Service) checkLeases(req *Request) <-chan struct{} {
-	if req.Route != Wildcard || s.inMaintenance() {
+	if req.Route != Wildcard || s.Maintenance() {
 		return nil
 	}
 	return s.HotList.CheckLeases(req.Tenant, req.Queue, req.Query.Group)

@@ -32,7 +32,7 @@ import (
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
-// The errors of Pop.
+// The errors of a pop.
 var (
 	// ErrPool means that no database connection was available.
 	ErrPool = errors.New("pool")
@@ -119,16 +119,16 @@ type Deps struct {
 	Forwarder *peers.Forwarder
 	Packer    *segment.Packer
 	Announcer *signal.Announcer
-	// Registry remembers leased batches for their acks. It may be nil.
+	// Registry remembers leased batches for their acks.
 	Registry Registry
 	// Replies lends the buffers of results. If it is nil, they are allocated.
 	Replies *BufferPool
 	// Decoding limits the memory of large segments being fetched and decoded. It may be nil.
 	Decoding  *limits.Budget
 	Counters  *collector.Counters // nil counts nothing
-	Consumers *Consumers          // nil records nothing
+	Consumers *Consumers
 	// Maintenance reports pop maintenance mode, in which pops return empty without querying the
-	// database. WakeAll ends the parked ones. It may be nil.
+	// database. WakeAll ends the parked ones.
 	Maintenance func() bool
 	// Suspensions ends the parked pops of a suspended tenant, after WakeTenants. It may be nil.
 	Suspensions *limits.Suspensions
@@ -166,7 +166,7 @@ type Service struct {
 	extra     atomic.Int64 // what counts against QUEEN_MAX_PARKED_POPS besides the parked pops
 }
 
-// New builds a Service, and makes it the source of claims for deps.Rounds.
+// New builds a Service.
 func New(cfg config.Flow, deps Deps) *Service {
 	s := &Service{
 		Deps: deps, cfg: cfg, scratch: sync.Pool{New: func() any { return new(decoding) }},
@@ -177,13 +177,9 @@ func New(cfg config.Flow, deps Deps) *Service {
 	s.sizes, _ = lru.New[source, sizes](sizedSources) // it fails only for a size below 1
 	s.unused = dbcall.NewBatcher(dbcall.Policy[unusedLease, struct{}]{Flush: s.returnLeases})
 	deps.Hub.Listen(s.announce)
-	deps.Rounds.TakeClaims = s.takeClaims
 	deps.Forwarder.OnLostLeases(s.returnLost)
 	return s
 }
-
-// inMaintenance reports whether pop maintenance mode is on.
-func (s *Service) inMaintenance() bool { return s.Maintenance != nil && s.Maintenance() }
 
 // Waiting returns the number of parked pops.
 func (s *Service) Waiting() int { return int(s.parked.Load()) }
@@ -238,16 +234,6 @@ func (s *Service) releaseGroups() {
 		g.releaseClosed()
 		g.mu.Unlock()
 	}
-}
-
-// Pop serves one request. The caller releases the result. A request whose context has ended claims
-// nothing more.
-func (s *Service) Pop(ctx context.Context, req Request) (*Result, error) {
-	result, parked, err := s.Begin(ctx, req)
-	if parked != nil {
-		return parked.Wait(ctx)
-	}
-	return result, err
 }
 
 // recheckInterval returns the wait before the next re-check after n empty ones.

@@ -61,7 +61,7 @@ func TestWaitingPopsEndWhenTheyAreSuspended(t *testing.T) {
 				time.Sleep(2 * time.Second)
 				suspended.Store(true)
 				b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
-				b.hub.WakeAll()
+				b.svc.WakeAll()
 				for _, out := range outs {
 					a := <-out
 					require.NoError(t, a.err)
@@ -89,7 +89,7 @@ func TestLingeringPopEndsWhenItIsSuspended(t *testing.T) {
 		out := b.start(t.Context(), wildcard(query(true, 10*time.Second)))
 		time.Sleep(2 * time.Second)
 		suspended.Store(true)
-		b.hub.WakeAll()
+		b.svc.WakeAll()
 		a := <-out
 		require.NoError(t, a.err)
 		require.Nil(t, a.popped)

@@ -36,7 +36,7 @@ func (t *turn) claimsHere() bool { return t.kind >= alone }
 // claimInGroup takes turns until the pop has messages or the ring has none.
 func (p *popState) claimInGroup(ctx context.Context, how mode) (err error) {
 	for began := time.Now(); ; {
-		if p.turn.kind == none && p.inMaintenance() {
+		if p.turn.kind == none && p.Maintenance() {
 			return nil
 		}
 		if p.turn.kind <= linger {

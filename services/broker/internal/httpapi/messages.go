@@ -109,11 +109,7 @@ func (fetchJSON) Append(dst []byte, first bool, m *wire.FetchRecord) []byte {
 
 // Finish implements deliver.FetchEncoder.
 func (fetchJSON) Finish(dst []byte, r *deliver.FetchResult) []byte {
-	entries := make([]wire.FetchResult, len(r.Entries))
-	for i := range entries {
-		entries[i] = r.Entries[i].FetchResult
-	}
-	return wire.AppendFetchResponse(dst, entries, r.Paused)
+	return wire.AppendFetchResponse(dst, r.Entries, r.Paused)
 }
 
 // extend handles POST /api/v1/lease/:leaseId/extend.

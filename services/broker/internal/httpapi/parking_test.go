@@ -28,6 +28,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/broker/internal/round"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/broker/internal/signal"
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
@@ -78,7 +80,8 @@ func setupParking(t *testing.T, adjust ...func(*parts)) *parking {
 	list := hotlist.New(brokertest.Defaults(config.Hotlist{}), hotlist.Deps{Settings: options, Waker: p.hub, Meter: noop.Meter{}})
 	p.svc = deliver.New(brokertest.Pops(config.Flow{}), deliver.Deps{
 		Store: p.store, Settings: options, HotList: list, Reader: reader, Admission: gate, Hub: p.hub,
-		Rounds:     brokertest.Rounds(gate, brokertest.RoundStore{}),
+		Rounds:   brokertest.Rounds(gate, brokertest.RoundStore{TakeClaims: func(pushed []store.PushSegment) []*round.Claim { return p.svc.TakeClaims(pushed) }}),
+		Registry: settle.NewRegistry(settle.RegistryConfig{Bytes: 1 << 20}), Consumers: deliver.NewConsumers(nil), Maintenance: func() bool { return false },
 		Partitions: memo, IDs: produce.NewIDs(), Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	p.bundle = setup(t, append(adjust, func(d *parts) { d.messages.Pops = p.svc })...)

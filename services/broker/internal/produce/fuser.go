@@ -85,11 +85,11 @@ type FuserDeps struct {
 	Announcer Announcer
 	// LocalAnnouncer gets the forwarded messages. The broker that forwarded them tells the other brokers.
 	LocalAnnouncer Announcer
-	// Stored is told of each transaction whose messages go to the announcers. It may be nil.
+	// Stored is told of each transaction whose messages go to the announcers.
 	Stored func(store.KnownPush)
 	// Watch is called before each attempt to store messages, and its result afterwards. It may be nil.
 	Watch      func(ctx context.Context) func(err error)
-	Watermarks Watermarks // if nil, the database checks the whole window
+	Watermarks Watermarks
 	// BundleMax limits the partitions of one transaction (default BundleMaxDefault).
 	BundleMax int
 	Calls     *dbcall.Recorder
@@ -114,18 +114,14 @@ type Fuser struct {
 	failures rate.Sometimes
 }
 
-// NewFuser builds a Fuser, and makes it the source of pushes for deps.Rounds.
+// NewFuser builds a Fuser.
 func NewFuser(deps FuserDeps) *Fuser {
 	f := &Fuser{
 		FuserDeps: deps, seed: maphash.MakeSeed(), queue: queue{partitions: make(map[Key]*partition)},
 		held: make(chan struct{}, maxAlone), apart: make(chan struct{}, maxAlone),
 		failures: rate.Sometimes{Interval: time.Second}, metrics: newFuserMetrics(deps.Meter),
 	}
-	if f.Watermarks == nil {
-		f.Watermarks = (*dedup.Cache)(nil)
-	}
 	f.seen, _ = lru.New[partitionHash, uuid.UUID](rememberedPartitions) // it fails only for a size below 1
-	deps.Rounds.WritePushes = f.write
 	return f
 }
 
@@ -294,8 +290,8 @@ func (f *Fuser) start() {
 	}
 }
 
-// write is round.Runner.WritePushes.
-func (f *Fuser) write(r *round.Round) {
+// WritePushes is round.Deps.WritePushes.
+func (f *Fuser) WritePushes(r *round.Round) {
 	bundle, size := f.queue.take(cmp.Or(f.BundleMax, BundleMaxDefault))
 	if len(bundle) == 0 {
 		return

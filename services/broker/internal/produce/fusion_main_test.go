@@ -20,6 +20,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/broker/internal/round"
+	"github.com/queenmq/queen/services/internal/dedup"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
@@ -144,6 +146,20 @@ type rig struct {
 
 func (r *rig) Pushed(uuid.UUID, string, string, int, ...string) {}
 
+// unverified has the database check the whole window.
+type unverified struct{}
+
+func (unverified) Refresh(context.Context, []produce.Key)                 {}
+func (unverified) Wrote(produce.Key, uuid.UUID, int64, time.Time, []byte) {}
+
+func (unverified) TryMark(produce.Key, []byte) (dedup.Mark, bool) {
+	return dedup.Mark{Verified: store.VerifiedNone}, true
+}
+
+func (unverified) Mark(context.Context, produce.Key, []byte) dedup.Mark {
+	return dedup.Mark{Verified: store.VerifiedNone}
+}
+
 func newRig(t testing.TB, gated bool, bundleMax int, gate limits.AdmissionConfig) *rig {
 	t.Helper()
 	r := &rig{t: t, db: &database{t: t, partitions: make(map[string][]string), window: 3600}}
@@ -157,9 +173,9 @@ func newRig(t testing.TB, gated bool, bundleMax int, gate limits.AdmissionConfig
 	r.gate = brokertest.Admission(gate)
 	r.fuser = produce.NewFuser(produce.FuserDeps{
 		BundleMax: bundleMax,
-		Rounds:    brokertest.Rounds(r.gate, brokertest.RoundStore{Push: r.db.PushBundle}),
+		Rounds:    brokertest.Rounds(r.gate, brokertest.RoundStore{Push: r.db.PushBundle, WritePushes: func(in *round.Round) { r.fuser.WritePushes(in) }}),
 		Store:     r.db, Finder: r.db, Settings: queues.NewSettings(queues.SettingsConfig{}, r.db), Packer: packer, Reader: r.db.reader, Admission: r.gate, Announcer: r,
-		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
+		Watermarks: unverified{}, Stored: func(store.KnownPush) {}, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	return r
 }

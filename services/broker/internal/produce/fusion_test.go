@@ -278,7 +278,7 @@ func TestABundleQueuesForASlotWhileNoMoreRequestsMay(t *testing.T) {
 
 // coldMarks must load every watermark, and the first load takes long.
 type coldMarks struct {
-	*dedup.Cache
+	unverified
 	read atomic.Bool
 }
 
@@ -449,7 +449,7 @@ func TestNothingIsLostRepeatedOrReordered(t *testing.T) {
 
 // notedMarks records the calls of Wrote by partition and base offset.
 type notedMarks struct {
-	*dedup.Cache
+	unverified
 	mu      sync.Mutex
 	written []string
 }

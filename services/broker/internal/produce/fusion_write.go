@@ -246,7 +246,7 @@ func (w *writer) call(bundle []*pendingSegment, wait store.LockWait, fence int64
 	w.Calls.Pushed(w.ctx, err)
 	if err == nil {
 		w.Admission.Commit()
-		if w.Stored != nil && len(results) == len(segments) && results[0].Status == store.PushQueued {
+		if len(results) == len(segments) && results[0].Status == store.PushQueued {
 			w.Stored(store.KnownPush{PartitionID: results[0].PartitionID, LastOffset: results[0].BaseOffset + int64(segments[0].Count) - 1})
 		}
 	}

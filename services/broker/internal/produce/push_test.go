@@ -20,6 +20,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
@@ -62,10 +63,11 @@ func setupWith(t testing.TB, cfg config.Engine, meter metric.Meter, backend prod
 	b.reader, err = segment.NewReader(0)
 	require.NoError(t, err)
 	b.gate = brokertest.Admission(limits.AdmissionConfig{Slots: 2, MaxWait: wait})
-	fuser := produce.NewFuser(produce.FuserDeps{
-		Rounds: brokertest.Rounds(b.gate, brokertest.RoundStore{Push: backend.PushBundle}),
+	var fuser *produce.Fuser
+	fuser = produce.NewFuser(produce.FuserDeps{
+		Rounds: brokertest.Rounds(b.gate, brokertest.RoundStore{Push: backend.PushBundle, WritePushes: func(r *round.Round) { fuser.WritePushes(r) }}),
 		Store:  backend, Finder: backend.(produce.LostFinder), Settings: queues.NewSettings(queues.SettingsConfig{}, backend.(queues.SettingsStore)), Packer: packer, Reader: b.reader, Admission: b.gate, Announcer: b,
-		Meter: meter, Logger: slog.New(slog.DiscardHandler),
+		Watermarks: unverified{}, Stored: func(store.KnownPush) {}, Meter: meter, Logger: slog.New(slog.DiscardHandler),
 	})
 	b.svc = produce.New(brokertest.Defaults(cfg), produce.Deps{Fuser: fuser, Admission: b.gate, IDs: produce.NewIDs(), Counters: collector.NewCounters(64), Meter: meter})
 	return b

@@ -23,8 +23,8 @@ import (
 type TxDeps struct {
 	Packer   *segment.Packer
 	Settings *queues.Settings // nil disables encryption, and gives every queue a dedup window
-	Dedup    *dedup.Cache     // nil disables dedup watermarks
-	Backlog  *queues.Backlog  // nil disables maxSize
+	Dedup    *dedup.Cache
+	Backlog  *queues.Backlog // nil disables maxSize
 }
 
 // TxPushes holds the pushes of one request, and one goroutine owns it. The caller adds the messages, calls

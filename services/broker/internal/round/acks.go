@@ -110,7 +110,7 @@ func resultsOf(n int, outcomes []store.BatchOutcome, err error) []AckResult {
 // ackInRound waits until a round has dealt with the rows, or none has taken them in time.
 func (r *Runner) ackInRound(ctx context.Context, rows []store.AckRow) *ackRequest {
 	a, q := &ackRequest{rows: rows, span: dbcall.RecordedSpan(ctx), done: make(chan struct{})}, &r.acks
-	urgent := slices.ContainsFunc(rows, func(row store.AckRow) bool { return r.Drained == nil || !r.Drained(row.PartitionID, row.Group) })
+	urgent := slices.ContainsFunc(rows, func(row store.AckRow) bool { return !r.Drained(row.PartitionID, row.Group) })
 	q.mu.Lock()
 	q.waiting, q.rows = append(q.waiting, a), q.rows+len(rows)
 	if urgent || q.rows >= Full {

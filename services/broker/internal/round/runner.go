@@ -33,7 +33,11 @@ type Store interface {
 type Deps struct {
 	Store     Store
 	Admission *limits.Admission
-	// Drained reports whether a group has no messages beyond its lease on a partition. It may be nil.
+	// WritePushes takes the next bundle, if there is one, and passes it to Round.Commit. TakeClaims returns the claims to
+	// make after the given pushes. The Runner calls neither until it is told of work.
+	WritePushes func(r *Round)
+	TakeClaims  func(pushed []store.PushSegment) []*Claim
+	// Drained reports whether a group has no messages beyond its lease on a partition.
 	Drained func(partition uuid.UUID, group string) bool
 	Calls   *dbcall.Recorder
 	Meter   metric.Meter
@@ -42,11 +46,6 @@ type Deps struct {
 // Runner runs the rounds of a broker. It is safe for concurrent use, and holds no goroutine while there is no work.
 type Runner struct {
 	Deps
-	// WritePushes takes the next bundle, if there is one, and passes it to Round.Commit. TakeClaims returns the claims to
-	// make after the given pushes. Their owners set both before the Runner is used, and call Start when they have work.
-	WritePushes func(r *Round)
-	TakeClaims  func(pushed []store.PushSegment) []*Claim
-
 	// concurrency limits the rounds that run at once, not counting slow ones. As many may run beside them.
 	concurrency int
 	metrics     *metrics
@@ -64,10 +63,7 @@ type Runner struct {
 
 // New builds a Runner for some concurrent rounds, or with 0 for as many as there are processors.
 func New(concurrency int, deps Deps) *Runner {
-	return &Runner{
-		Deps: deps, concurrency: cmp.Or(concurrency, runtime.GOMAXPROCS(0)), metrics: newMetrics(deps.Meter),
-		WritePushes: func(*Round) {}, TakeClaims: func([]store.PushSegment) []*Claim { return nil },
-	}
+	return &Runner{Deps: deps, concurrency: cmp.Or(concurrency, runtime.GOMAXPROCS(0)), metrics: newMetrics(deps.Meter)}
 }
 
 // Start announces work for the next round. It does not block.

@@ -47,8 +47,11 @@ func newFake(t *testing.T) *fake {
 	t.Helper()
 	gate := brokertest.Admission(limits.AdmissionConfig{Slots: 6})
 	f := &fake{t: t, gate: gate}
-	f.Runner = round.New(1, round.Deps{Store: f, Admission: gate, Meter: noop.Meter{}})
-	f.Drained = func(_ uuid.UUID, group string) bool { return group == "drained" }
+	f.Runner = round.New(1, round.Deps{
+		Store: f, Admission: gate, Meter: noop.Meter{},
+		WritePushes: func(*round.Round) {}, TakeClaims: func([]store.PushSegment) []*round.Claim { return nil },
+		Drained: func(_ uuid.UUID, group string) bool { return group == "drained" },
+	})
 	return f
 }
 

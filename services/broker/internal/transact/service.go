@@ -81,8 +81,8 @@ type Deps struct {
 	Admission  *limits.Admission
 	Announcer  Announcer
 	Registry   *settle.Registry // nil disables the registry
-	Dedup      *dedup.Cache     // nil disables dedup watermarks
-	Backlog    *queues.Backlog  // nil disables maxSize
+	Dedup      *dedup.Cache
+	Backlog    *queues.Backlog // nil disables maxSize
 	IDs        *produce.IDs
 	Counters   *collector.Counters // nil disables counting
 	Partitions *queues.Partitions  // maps partitions to queues for Counters

@@ -157,7 +157,7 @@ func setup(t testing.TB) *bundle {
 	logger := slog.New(slog.DiscardHandler)
 	b.svc = transact.New(transact.Config{KV: brokertest.Defaults(config.KVLimits{})}, transact.Deps{
 		Store: b.store, Packer: packer, DeadLetters: settle.NewFiler(b.store, b.reader, logger), Admission: b.gate,
-		Announcer: b, Registry: b.registry, IDs: produce.NewIDs(), Meter: noop.Meter{}, Logger: logger,
+		Dedup: brokertest.Dedup(brokertest.NoWindows{}), Announcer: b, Registry: b.registry, IDs: produce.NewIDs(), Meter: noop.Meter{}, Logger: logger,
 	})
 	return b
 }
