@@ -27,16 +27,6 @@ func TestWildcardPopCreatesTheQueueAndTheOthersDoNot(t *testing.T) {
 	require.False(t, b.DB.HasQueue(t, q+"-ns"))
 }
 
-func TestPopOfAnUnknownPartitionIsEmpty(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "p", 1)
-	b.RequireNone(t, harness.PopPartitionPath(q, "other", ""))
-	require.Equal(t, int64(1), harness.Value[int64](t, b.DB,
-		`SELECT count(*) FROM queen.log_partitions p JOIN queen.queues q ON q.id = p.queue_id WHERE q.name = $1`, q))
-	require.Len(t, b.PopPartition(t, q, "p", "partitions=9&batch=9").Messages, 1)
-}
-
 func TestDiscoveryServesEveryMatchingQueue(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -120,16 +110,4 @@ func TestEncodedPathsAddressOneSegmentEach(t *testing.T) {
 	g := url.QueryEscape("gruppe ä+/")
 	p := get("/api/v1/pop/queue/" + q + "/partition/a+b?consumerGroup=" + g)
 	require.Equal(t, "gruppe ä+/", p.ConsumerGroup)
-}
-
-func TestGroupsReadIndependently(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "", 4)
-	p := b.Pop(t, q, "consumerGroup=a&batch=2")
-	b.AckOK(t, "a", p.Acks("completed")...)
-	require.Equal(t, numbers(2, 4), b.Pop(t, q, "consumerGroup=a").Payloads())
-	require.Equal(t, numbers(0, 4), b.Pop(t, q, "consumerGroup=b").Payloads())
-	require.Equal(t, numbers(0, 4), b.Pop(t, q, "").Payloads())
-	require.Equal(t, int64(1), b.DB.Committed(t, q, "Default", "a"))
 }

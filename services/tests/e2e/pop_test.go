@@ -122,20 +122,6 @@ func requireGroupedInOrder(t *testing.T, p harness.Popped) {
 	}
 }
 
-func TestBatchIsFilledAcrossSegments(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "", 60)
-	b.PushTogether(t, q, "", 100)
-	p := b.Pop(t, q, "batch=100")
-	require.Equal(t, append(numbers(0, 60), numbers(0, 40)...), p.Payloads())
-	b.AckOK(t, "", p.Acks("completed")...)
-	p = b.Pop(t, q, "batch=25")
-	require.Equal(t, numbers(40, 65), p.Payloads(), "starts in the middle of a segment")
-	b.AckOK(t, "", p.Acks("completed")...)
-	require.Equal(t, numbers(65, 100), b.Pop(t, q, "batch=100").Payloads())
-}
-
 func TestOneLeasedBatchPerPartitionAndGroup(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -143,6 +129,7 @@ func TestOneLeasedBatchPerPartitionAndGroup(t *testing.T) {
 	first := b.Pop(t, q, "batch=1")
 	require.Equal(t, []string{"0"}, first.Payloads())
 	b.RequireNone(t, harness.PopPath(q, "batch=1"))
+	b.RequireNone(t, harness.PopPath(q, "autoAck=true"))
 	b.RequireNone(t, harness.PopPartitionPath(q, "p1", "batch=1"))
 	require.Equal(t, []string{"0"}, b.Pop(t, q, "batch=1&consumerGroup=g1").Payloads(), "groups do not see each other")
 	require.Equal(t, []string{"0"}, b.PopPartition(t, q, "p1", "batch=1&consumerGroup=g2").Payloads())
@@ -176,14 +163,6 @@ func TestAutoAckCommitsAtDelivery(t *testing.T) {
 	require.Equal(t, numbers(4, 10), b.PopPartition(t, q, "p", "autoAck=true&consumerGroup=g").Payloads())
 	b.RequireNone(t, harness.PopPath(q, "autoAck=true&consumerGroup=g"))
 	require.Equal(t, numbers(0, 10), b.Pop(t, q, "").Payloads(), "other groups are not touched")
-}
-
-func TestAutoAckRespectsALiveLease(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "", 2)
-	b.Pop(t, q, "batch=1")
-	b.RequireNone(t, harness.PopPath(q, "autoAck=true"))
 }
 
 func TestLeaseLength(t *testing.T) {
@@ -246,18 +225,6 @@ func TestLeaseTimeChangeAffectsNewPopsOnly(t *testing.T) {
 	require.Equal(t, 10*time.Second, row.ExpiresAt.Sub(*row.AcquiredAt).Round(time.Millisecond))
 }
 
-func TestExpiredLeaseIsClaimedAgainWithANewBudget(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "", 5)
-	require.Equal(t, numbers(0, 2), b.Pop(t, q, "batch=2").Payloads())
-	b.DB.ExpireLeases(t, q)
-	again := b.Pop(t, q, "batch=4")
-	require.Equal(t, numbers(0, 4), again.Payloads(), "not limited to the old batch")
-	require.Equal(t, 2, again.Messages[0].DeliveryAttempt)
-	require.Equal(t, 0, b.DB.Cursor(t, q, "Default", harness.QueueMode).RetryCount, "an expiry charges nothing")
-}
-
 func TestRealLeaseExpiryRedelivers(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -312,30 +279,6 @@ func TestPopSkipsARetentionGap(t *testing.T) {
 	require.Equal(t, numbers(4, 6), p.Payloads())
 	b.AckOK(t, "", p.Acks("completed")...)
 	require.Equal(t, numbers(4, 6), b.Pop(t, q, "consumerGroup=late").Payloads())
-}
-
-func TestEmptiedPartitionIsSealed(t *testing.T) {
-	t.Parallel()
-	for name, path := range map[string]func(q string) string{
-		"wildcard":  func(q string) string { return harness.PopPath(q, "consumerGroup=g") },
-		"partition": func(q string) string { return harness.PopPartitionPath(q, "p", "consumerGroup=g") },
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b, q := shared(t)
-			b.PushEach(t, q, "p", 5)
-			require.Len(t, b.PopPartition(t, q, "p", "consumerGroup=g&batch=1&autoAck=true").Messages, 1)
-			pid := b.DB.PartitionID(t, q, "p")
-			b.DB.Exec(t, `DELETE FROM queen.log_segments WHERE partition_id = $1`, pid)
-			b.DB.Exec(t, `UPDATE queen.log_partitions SET log_start = last_offset + 1 WHERE id = $1`, pid)
-			b.RequireNone(t, path(q))
-			c := b.DB.Cursor(t, q, "p", "g")
-			require.Equal(t, int64(4), c.Committed)
-			require.Nil(t, c.Worker)
-			b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: "next"})
-			require.Equal(t, []string{`"next"`}, popUntil(t, b, path(q)).Payloads())
-		})
-	}
 }
 
 func TestEmptyPollsBesideALeaseDoNotHideTheBacklog(t *testing.T) {

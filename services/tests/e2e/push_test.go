@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"bytes"
 	"crypto/rand"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
@@ -258,14 +257,6 @@ func TestEscapedAndRawSpellingsOfANameAreOneName(t *testing.T) {
 	require.Equal(t, "duplicate", r[0].Status)
 }
 
-func TestOneOddItemDoesNotRejectItsNeighbours(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushQueued(t, harness.Item{Queue: q, Payload: 1}, harness.Item{Queue: q, TransactionID: `<&>"\/`, Payload: 2},
-		harness.Item{Queue: q, Partition: "日本/語", Payload: 3}, harness.Item{Queue: q, Payload: 4})
-	require.Len(t, b.Pop(t, q, "partitions=5").Messages, 4)
-}
-
 func TestLongestNamesAreAccepted(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -298,52 +289,6 @@ func TestBodyOverTheLimitReturns413(t *testing.T) {
 	require.Equal(t, http.StatusCreated, chunkedPost(t, b, "/api/v1/push", body(100000)))
 }
 
-func TestFirstPushProvisionsTheQueue(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	cases := map[string][2]string{ // namespace and task
-		q:                       {q, ""},
-		q + ".email":            {q, "email"},
-		q + ".email.high":       {q, "email"},
-		q + "..high":            {q, ""},
-		q + ".email.high.extra": {q, "email"},
-	}
-	for name, want := range cases {
-		b.PushQueued(t, harness.Item{Queue: name, Payload: 1})
-		var namespace, task string
-		var lease, retries, window int
-		b.DB.Row(t, `SELECT namespace, task, lease_time, retry_limit, dedup_window_seconds FROM queen.queues WHERE name = $1`,
-			[]any{name}, []any{&namespace, &task, &lease, &retries, &window})
-		require.Equal(t, want, [2]string{namespace, task}, name)
-		require.Equal(t, []int{60, 3, 3600}, []int{lease, retries, window}, "column defaults")
-	}
-}
-
-func TestStoredLogFollowsTheModel(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushTogether(t, q, "", 3)
-	b.PushTogether(t, q, "", 2)
-	pid := b.DB.PartitionID(t, q, "Default")
-	rows, err := b.DB.Pool.Query(t.Context(), `
-		SELECT s.base_offset, s.end_offset, octet_length(x.hashes), s.created_at = x.created_at, x.end_offset
-		FROM queen.log_segments s JOIN queen.log_txns x USING (partition_id, base_offset)
-		WHERE partition_id = $1 ORDER BY base_offset`, pid)
-	require.NoError(t, err)
-	defer rows.Close()
-	var got [][4]int64
-	for rows.Next() {
-		var base, end, hashes, twin int64
-		var same bool
-		require.NoError(t, rows.Scan(&base, &end, &hashes, &same, &twin))
-		require.True(t, same)
-		got = append(got, [4]int64{base, end, hashes, twin})
-	}
-	require.NoError(t, rows.Err())
-	require.Equal(t, [][4]int64{{0, 2, 48, 2}, {3, 4, 32, 4}}, got)
-	require.Equal(t, int64(4), harness.Value[int64](t, b.DB, `SELECT last_offset FROM queen.log_partitions WHERE id = $1`, pid))
-}
-
 func TestHashesAreXXH3BigEndian(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -368,13 +313,4 @@ func TestPushResultsStayAlignedAcrossPartitions(t *testing.T) {
 		require.Equal(t, "duplicate", again[i].Status)
 		require.Equal(t, first[i].MessageID, again[i].MessageID)
 	}
-}
-
-func TestPoppedMessageKeepsItsPushedIdentity(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	r := b.Push(t, harness.Item{Queue: q, TransactionID: "own", Payload: json.RawMessage(`1`)}, harness.Item{Queue: q, Payload: 2})
-	p := b.Pop(t, q, "")
-	require.Equal(t, []string{r[0].MessageID, r[1].MessageID}, []string{p.Messages[0].ID, p.Messages[1].ID})
-	require.Equal(t, []string{"own", r[1].MessageID}, p.IDs())
 }

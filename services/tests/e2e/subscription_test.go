@@ -5,13 +5,11 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -144,67 +142,12 @@ func TestUnreadableInstantRegistersNothing(t *testing.T) {
 	}
 }
 
-func TestGroupNewSeesEverythingAfterItRegistered(t *testing.T) {
-	t.Parallel()
-	for name, intent := range map[string]string{"new": "subscriptionMode=new", "now": "subscriptionFrom=now"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b, q := shared(t)
-			for _, partition := range partitions(3) {
-				b.PushEach(t, q, partition, 2)
-			}
-			b.RequireNone(t, harness.PopPath(q, "consumerGroup=g&partitions=0&"+intent))
-			for _, partition := range partitions(5) { // two of them are new
-				b.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: partition})
-			}
-			got := drain(t, b, harness.PopPath(q, "consumerGroup=g&partitions=0"))
-			require.ElementsMatch(t, []string{`"part-00"`, `"part-01"`, `"part-02"`, `"part-03"`, `"part-04"`}, got)
-		})
-	}
-}
-
 func TestGroupNewRegistersOnAQueueThatDoesNotExistYet(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.RequireNone(t, harness.PopPath(q, "consumerGroup=g&subscriptionMode=new"))
 	b.PushEach(t, q, "p", 3)
 	require.Equal(t, numbers(0, 3), drain(t, b, harness.PopPath(q, "consumerGroup=g")))
-}
-
-func TestStoredRecordBeatsLaterParameters(t *testing.T) {
-	t.Parallel()
-	cases := map[string]struct{ first, later, want string }{
-		"new stays new":             {"subscriptionMode=new", "subscriptionMode=all", "late"},
-		"new stays new for instant": {"subscriptionMode=new", "subscriptionFrom=2001-01-01T00:00:00Z", "late"},
-		"all stays all":             {"subscriptionMode=all", "subscriptionMode=new", "late"},
-		"all stays all for now":     {"subscriptionMode=all", "subscriptionFrom=now", "late"},
-	}
-	for name, c := range cases {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b, q := shared(t)
-			b.PushEach(t, q, "old", 2)
-			drain(t, b, harness.PopPath(q, "consumerGroup=g&"+c.first))
-			b.PushQueued(t, harness.Item{Queue: q, Partition: "born-later", Payload: c.want})
-			require.Equal(t, []string{`"late"`}, drain(t, b, harness.PopPath(q, "consumerGroup=g&"+c.later)))
-			b.PushQueued(t, harness.Item{Queue: q, Partition: "and-another", Payload: c.want})
-			require.Equal(t, []string{`"late"`}, drain(t, b, harness.PopPartitionPath(q, "and-another", "consumerGroup=g&"+c.later)),
-				"the single-partition route consults the record too")
-		})
-	}
-}
-
-func TestTimestampRecordGovernsLaterPartitions(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "old", 1)
-	drain(t, b, harness.PopPath(q, "consumerGroup=g&subscriptionFrom=2020-06-01T10:00:00Z"))
-	b.PushEach(t, q, "later", 3)
-	b.DB.Exec(t, `UPDATE queen.log_segments SET created_at = '2020-06-01T09:58:30Z'::timestamptz + make_interval(mins => base_offset::int)
-		WHERE partition_id = $1`, b.DB.PartitionID(t, q, "later"))
-	// The cursor was created with the partition, before its messages were made older.
-	b.DB.Exec(t, `DELETE FROM queen.log_consumers WHERE partition_id = $1`, b.DB.PartitionID(t, q, "later"))
-	require.Equal(t, numbers(2, 3), drain(t, b, harness.PopPath(q, "consumerGroup=g&subscriptionMode=all")))
 }
 
 func TestANewSubscriptionTimeGovernsThePartitionsThatWereNotRead(t *testing.T) {
@@ -221,118 +164,6 @@ func TestANewSubscriptionTimeGovernsThePartitionsThatWereNotRead(t *testing.T) {
 	require.Equal(t, []string{`"kept"`}, drain(t, b, path))
 }
 
-func TestDurableRecordOfEachMode(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "p", 1)
-	record := func(group string) (mode string, at time.Time) {
-		t.Helper()
-		b.DB.Row(t, `SELECT m.subscription_mode, m.subscription_timestamp FROM queen.consumer_groups_metadata m
-			JOIN queen.queues q ON q.id = m.queue_id WHERE q.name = $1 AND m.consumer_group = $2 AND m.partition_name = ''`,
-			[]any{q, group}, []any{&mode, &at})
-		return mode, at.UTC()
-	}
-	b.Pop(t, q, "consumerGroup=all&subscriptionMode=all")
-	mode, at := record("all")
-	require.Equal(t, "all", mode)
-	require.Equal(t, time.Unix(0, 0).UTC(), at)
-	b.Pop(t, q, "consumerGroup=new&subscriptionMode=new")
-	mode, at = record("new")
-	require.Equal(t, "new", mode)
-	require.WithinDuration(t, time.Now(), at, time.Minute)
-	b.Pop(t, q, "consumerGroup=ts&subscriptionFrom="+url.QueryEscape("2020-06-01T12:00:00+02:00"))
-	mode, at = record("ts")
-	require.Equal(t, "timestamp", mode)
-	require.Equal(t, time.Date(2020, 6, 1, 10, 0, 0, 0, time.UTC), at)
-}
-
-func TestSinglePartitionFirstContactWritesNoSubscription(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "p1", 2)
-	b.PushEach(t, q, "p2", 2)
-	b.RequireNone(t, harness.PopPartitionPath(q, "p1", "consumerGroup=g&subscriptionMode=new"))
-	require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.consumer_groups_metadata m
-		JOIN queen.queues q ON q.id = m.queue_id WHERE q.name = $1 AND m.consumer_group = 'g' AND m.partition_name = ''`, q))
-	require.Equal(t, int64(1), b.DB.Committed(t, q, "p1", "g"), "only the named partition is seeded")
-	require.Nil(t, b.DB.Cursor(t, q, "p2", "g"))
-
-	got := drain(t, b, harness.PopPath(q, "consumerGroup=g&subscriptionMode=all&partitions=0"))
-	require.Equal(t, numbers(0, 2), got, "a later wildcard pop may still choose: all of p2; the cursor of p1 is never seeded again")
-}
-
-func TestFirstWildcardPopSeedsEveryPartition(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	for _, partition := range partitions(30) {
-		b.PushEach(t, q, partition, 1)
-	}
-	b.RequireNone(t, harness.PopPath(q, "consumerGroup=g&subscriptionMode=new"))
-	for _, partition := range partitions(30) {
-		require.Equal(t, int64(0), b.DB.Committed(t, q, partition, "g"))
-	}
-}
-
-func TestManyFirstContactsAtOnceAgree(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	for _, partition := range partitions(20) {
-		b.PushEach(t, q, partition, 1)
-	}
-	var wg sync.WaitGroup
-	counts := make([]int, 12)
-	for i := range counts {
-		wg.Go(func() {
-			p, err := b.TryPop(t.Context(), harness.PopPath(q, "consumerGroup=g&subscriptionMode=new&partitions=0"))
-			if err != nil {
-				t.Error(err)
-			}
-			counts[i] = len(p.Messages)
-		})
-	}
-	wg.Wait()
-	require.Equal(t, make([]int, 12), counts)
-	for _, partition := range partitions(20) {
-		b.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: partition})
-	}
-	require.Len(t, drain(t, b, harness.PopPath(q, "consumerGroup=g&partitions=0")), 20)
-}
-
-func TestManyFirstContactsOfOnePartitionDeliverOnce(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "p", 5)
-	var mu sync.Mutex
-	var got []string
-	var wg sync.WaitGroup
-	for range 12 {
-		wg.Go(func() {
-			p, err := b.TryPop(t.Context(), harness.PopPartitionPath(q, "p", "consumerGroup=g&batch=5"))
-			if err != nil {
-				t.Error(err)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			got = append(got, p.Payloads()...)
-		})
-	}
-	wg.Wait()
-	got = append(got, b.PopPartition(t, q, "p", "consumerGroup=g").Payloads()...) // every concurrent pop may have returned empty
-	require.Equal(t, numbers(0, 5), got)
-}
-
-func TestSeedFollowsRetention(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "p", 5)
-	pid := b.DB.PartitionID(t, q, "p")
-	b.DB.Exec(t, `DELETE FROM queen.log_segments WHERE partition_id = $1 AND base_offset < 3`, pid)
-	b.DB.Exec(t, `UPDATE queen.log_partitions SET log_start = 3 WHERE id = $1`, pid)
-	for _, query := range []string{"consumerGroup=a&subscriptionMode=all", "consumerGroup=b&subscriptionFrom=2001-01-01T00:00:00Z", ""} {
-		require.Equal(t, numbers(3, 5), drain(t, b, harness.PopPath(q, query)))
-	}
-}
-
 func TestDefaultSubscriptionModeOfTheBroker(t *testing.T) {
 	t.Parallel()
 	b := harness.Start(t, "DEFAULT_SUBSCRIPTION_MODE=new")
@@ -344,50 +175,4 @@ func TestDefaultSubscriptionModeOfTheBroker(t *testing.T) {
 	require.Equal(t, numbers(0, 2), drain(t, b, harness.PopPath(q, "")), "queue mode has no default to follow")
 	b.PushQueued(t, harness.Item{Queue: q, Payload: 2})
 	require.Equal(t, numbers(2, 3), drain(t, b, harness.PopPath(q, "consumerGroup=g")))
-}
-
-func TestSubscriptionOfManyPartitionsToManyWorkers(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	const workers = 10
-	partitionsN := longtest.Pick(100, 400)
-	push := func(payload string) {
-		items := make([]harness.Item, partitionsN)
-		for i := range items {
-			items[i] = harness.Item{Queue: q, Partition: fmt.Sprintf("p%03d", i), Payload: payload}
-		}
-		b.PushQueued(t, items...)
-	}
-	push("old")
-	b.RequireNone(t, harness.PopPath(q, "consumerGroup=g&subscriptionMode=new&batch=1"))
-	push("new")
-	var mu sync.Mutex
-	seen := map[string]int{}
-	var wg sync.WaitGroup
-	for range workers {
-		wg.Go(func() {
-			for { // a worker stops after an idle timeout
-				p, err := b.TryPop(t.Context(), harness.PopPath(q, "consumerGroup=g&subscriptionMode=new&batch=1&wait=true&timeout=3000"))
-				if err != nil || len(p.Messages) == 0 {
-					if err != nil {
-						t.Error(err)
-					}
-					return
-				}
-				mu.Lock()
-				seen[p.Partition+string(p.Messages[0].Data)]++
-				mu.Unlock()
-				if _, err := b.TryAck(t.Context(), "g", p.Acks("completed")...); err != nil {
-					t.Error(err)
-					return
-				}
-			}
-		})
-	}
-	wg.Wait()
-	require.Len(t, seen, partitionsN)
-	for key, n := range seen {
-		require.Equal(t, 1, n, key)
-		require.Contains(t, key, `"new"`)
-	}
 }

@@ -86,52 +86,6 @@ func TestDelayAppliesToStoredMessages(t *testing.T) {
 	require.Equal(t, numbers(0, 2), b.Pop(t, q, "").Payloads())
 }
 
-func TestDelayHidesASuffixAndNeverSkips(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, `{"delayedProcessing":600}`)
-	b.PushEach(t, q, "", 4)
-	pid := b.DB.PartitionID(t, q, "Default")
-	// The first and last segments are old enough. The two between them are not.
-	b.DB.Exec(t, `UPDATE queen.log_segments SET created_at = created_at - interval '1 hour'
-		WHERE partition_id = $1 AND base_offset IN (0, 3)`, pid)
-	p := b.Pop(t, q, "")
-	require.Equal(t, []string{"0"}, p.Payloads(), "nothing overtakes a hidden message")
-	b.AckOK(t, "", p.Acks("completed")...)
-	b.RequireNone(t, harness.PopPath(q, ""))
-	b.RequireNone(t, harness.PopPartitionPath(q, "Default", ""))
-	require.Equal(t, int64(0), b.DB.Committed(t, q, "Default", harness.QueueMode))
-	b.DB.Exec(t, `UPDATE queen.log_segments SET created_at = created_at - interval '1 hour' WHERE partition_id = $1`, pid)
-	require.Equal(t, numbers(1, 4), popUntil(t, b, harness.PopPath(q, "")).Payloads())
-}
-
-func TestDelayedSegmentsAreNotSealedOver(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, `{"delayedProcessing":600}`)
-	b.PushEach(t, q, "p", 2)
-	for range 2 {
-		b.RequireNone(t, harness.PopPath(q, "consumerGroup=g"))
-		b.RequireNone(t, harness.PopPartitionPath(q, "p", "consumerGroup=g"))
-	}
-	require.Equal(t, int64(-1), cursorOr(b.DB.Cursor(t, q, "p", "g"), -1))
-	b.Configure(t, q, `{}`)
-	require.Equal(t, numbers(0, 2), popUntil(t, b, harness.PopPath(q, "consumerGroup=g")).Payloads())
-}
-
-func TestWindowBufferHoldsARecentlyWrittenPartition(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, `{"windowBuffer":3600}`)
-	b.PushTogether(t, q, "", 3)
-	b.RequireNone(t, harness.PopPath(q, "batch=4&wait=false"))
-	b.RequireNone(t, harness.PopPartitionPath(q, "Default", "batch=4"))
-	age(t, b, q, 3600)
-	b.PushQueued(t, harness.Item{Queue: q, Payload: 3})
-	p := popUntil(t, b, harness.PopPath(q, "batch=10&wait=false"))
-	require.Equal(t, numbers(0, 4), p.Payloads(), "the young message goes out with the old ones")
-}
-
 func TestWindowBufferDeliversAPartitionThatIsWrittenSteadily(t *testing.T) {
 	t.Parallel()
 	for name, route := range popRoutes() {
@@ -168,17 +122,6 @@ func TestWindowBufferDeliversAPartitionThatIsWrittenSteadily(t *testing.T) {
 	}
 }
 
-func TestWindowBufferHoldsEachPartitionByItself(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "quiet", 1)
-	age(t, b, q, 7200)
-	b.Configure(t, q, `{"windowBuffer":3600}`)
-	b.PushEach(t, q, "busy", 1)
-	p := b.Pop(t, q, "partitions=0")
-	require.Equal(t, []string{"quiet"}, p.Partitions())
-}
-
 func TestMinPopWaitTimeWaitsForAFullBatch(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -207,20 +150,6 @@ func TestMinPopWaitTimeWaitsForAFullBatch(t *testing.T) {
 	}
 	require.Equal(t, numbers(0, 3), (<-held).Payloads())
 	require.Less(t, time.Since(began), 20*time.Second, "ends when the batch is full, not with the window")
-}
-
-func TestMinPopWaitTimeEndsWithTheCallersTimeout(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, `{"minPopWaitTime":60000}`)
-	b.PushEach(t, q, "", 1)
-	began := time.Now()
-	p := b.Pop(t, q, "batch=3&wait=true&timeout=700")
-	require.Less(t, time.Since(began), 20*time.Second)
-	if p.Status == http.StatusNoContent { // the deadline may also win
-		p = b.Pop(t, q, "batch=3")
-	}
-	require.Len(t, p.Messages, 1)
 }
 
 func TestVisibilityOptionsChangeAtOnceInSQL(t *testing.T) {

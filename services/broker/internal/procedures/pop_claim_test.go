@@ -6,6 +6,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/internal/store"
 )
 
 const hour = time.Hour
@@ -91,28 +93,8 @@ func TestLeaseTimeComesFromThePopThenTheQueueThenTheDefault(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pid := b.lay("q", "p", laid{0, 1, hour, nil})
-	pops := map[string]func(group string, seconds int){
-		"specific": func(group string, seconds int) {
-			p := popArgs(group, 1)
-			p.LeaseSeconds = seconds
-			b.specific("q", "p", p)
-		},
-		"wildcard": func(group string, seconds int) {
-			p := popArgs(group, 1)
-			p.LeaseSeconds = seconds
-			b.wildcard("q", p)
-		},
-		"list": func(group string, seconds int) {
-			p := popArgs(group, 1)
-			p.LeaseSeconds = seconds
-			b.list("q", []string{"p"}, p)
-		},
-		"discover": func(group string, seconds int) {
-			p := popArgs(group, 1)
-			p.LeaseSeconds = seconds
-			b.discover("", "", p)
-		},
-	}
+	pops := b.searches("", "q", "p")
+	pops["list"] = func(p store.Pop) store.PopResult { return b.list("q", []string{"p"}, p) }
 	for name, do := range pops {
 		for i, tt := range []struct {
 			queue     any
@@ -120,7 +102,9 @@ func TestLeaseTimeComesFromThePopThenTheQueueThenTheDefault(t *testing.T) {
 		}{{30, 7, 7}, {30, 0, 30}, {30, -5, 30}, {0, 0, 60}, {nil, 0, 60}, {nil, 9, 9}} {
 			group := name + string(rune('a'+i))
 			b.option("q", "lease_time", tt.queue)
-			do(group, tt.ask)
+			p := popArgs(group, 1)
+			p.LeaseSeconds = tt.ask
+			do(p)
 			require.Equal(t, tt.want, b.cursor(pid, group).LeaseSeconds, "%s: queue %v, asked %d", name, tt.queue, tt.ask)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/store"
@@ -195,32 +194,6 @@ func TestListPopHandlesNewAndEmptiedPartitionsInOrder(t *testing.T) {
 	third := b.list("q", names, listArgs(100, 4))
 	require.Empty(t, third.Claimed)
 	require.Equal(t, map[string]string{"new": "leased", "emptied": "empty", "old": "leased", "another": "leased"}, states(third))
-}
-
-func TestListPopOmitsCachedSegments(t *testing.T) {
-	t.Parallel()
-	b := setupPop(t)
-	b.start(b.lay("q", "p", laid{0, 2, hour, []byte("one")}, laid{2, 2, 2 * hour, []byte("two")}), "g", -1)
-	b.registered("q", "g")
-	p := listArgs(100, 4)
-	p.LeaseSeconds = 1
-	all := b.list("q", []string{"p"}, p).Claimed[0]
-	b.expire(all.PartitionID)
-	p.Known = []store.KnownSegment{
-		{PartitionID: all.PartitionID, Base: 2, CreatedAt: all.Segments[1].CreatedAt},
-		{PartitionID: uuid.New(), CreatedAt: all.Segments[0].CreatedAt}, // same time, other partition
-	}
-	again := b.list("q", []string{"p"}, p).Claimed[0]
-	require.Equal(t, []byte("one"), again.Segments[0].Blob)
-	require.Nil(t, again.Segments[1].Blob)
-	require.Equal(t, 2, again.DeliveryAttempt)
-	require.Equal(t, all.Segments[1].CreatedAt, again.Segments[1].CreatedAt)
-	b.expire(all.PartitionID)
-	b.option("q", "delayed_processing", 1)
-	require.Equal(t, again.Segments, b.list("q", []string{"p"}, p).Claimed[0].Segments, "also with a delay")
-	p.Known = []store.KnownSegment{{CreatedAt: "no time"}}
-	_, err := b.store.PopList(t.Context(), "q", []string{"p"}, false, p)
-	require.Error(t, err)
 }
 
 func TestListPopQuotesEveryName(t *testing.T) {

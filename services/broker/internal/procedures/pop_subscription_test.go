@@ -133,6 +133,12 @@ func TestStoredSubscriptionOverridesPopParameters(t *testing.T) {
 	b.lay("q", "born later", laid{0, 1, 3 * hour, nil})
 	p.SubMode = "new"
 	require.Equal(t, []span{{"born later", 0, 0}}, b.specific("q", "born later", p), "an all group gets everything")
+
+	p = popArgs("dated", 10)
+	p.SubFrom = time.Now().Add(-90 * time.Minute).Format(time.RFC3339)
+	b.wildcard("q", p)
+	b.lay("q", "last", laid{0, 1, 2 * hour, nil}, laid{1, 1, hour, nil})
+	require.Equal(t, []span{{"last", 1, 1}}, b.specific("q", "last", popArgs("dated", 10)), "a stored time governs later partitions")
 }
 
 func TestWildcardPopOfAnUnknownQueueCreatesAndRegistersIt(t *testing.T) {

@@ -21,6 +21,7 @@ func TestFirstPushCreatesQueueAndPartition(t *testing.T) {
 		"depot":           {"depot", ""},
 		"depot.scan":      {"depot", "scan"},
 		"depot.scan.fine": {"depot", "scan"},
+		"depot..fine":     {"depot", ""},
 		".x":              {"", "x"},
 	}
 	for name, want := range cases {
