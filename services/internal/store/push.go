@@ -25,10 +25,15 @@ const (
 	WaitForLocks LockWait = -1
 	// SkipLocked returns PushBusy for a locked partition and writes the others.
 	SkipLocked LockWait = 0
+	// skipRejected is like SkipLocked, and also returns PushBusy for a segment that would fail the call.
+	skipRejected LockWait = -2
 )
 
 // millis returns the procedure argument. NULL means wait.
 func (w LockWait) millis() *int32 {
+	if w == skipRejected {
+		return new(int32(-1))
+	}
 	if w < 0 {
 		return nil
 	}
@@ -40,16 +45,7 @@ func (w LockWait) millis() *int32 {
 // partitions. The results are aligned with segs. A duplicate or busy segment was not written. After
 // an error nothing was written, unless Ambiguous reports otherwise.
 func (s *Store) PushBundle(ctx context.Context, segs []PushSegment, wait LockWait) ([]PushVerdict, error) {
-	return s.pushBundle(ctx, nil, segs, wait)
-}
-
-// pushBundle pushes under the given fences and those of the segments.
-func (s *Store) pushBundle(ctx context.Context, fences []int64, segs []PushSegment, wait LockWait) ([]PushVerdict, error) {
-	for i := range segs {
-		fences = append(fences, segs[i].Fences...)
-	}
-	slices.Sort(fences)
-	fences = slices.Compact(fences)
+	fences := fencesOf(segs)
 	push := func(function string, dest any) error {
 		call := function + `($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
 		if len(fences) == 0 {
@@ -59,7 +55,7 @@ func (s *Store) pushBundle(ctx context.Context, fences []int64, segs []PushSegme
 	}
 	if distinctPartitions(segs) {
 		var r appendResult
-		if err := push(`queen.log_push_multi_v2`, pgtype.CompositeFields{&r.pids, &r.bases, &r.times, &r.duplicates}); err != nil {
+		if err := push(`queen.log_push_multi_v2`, r.fields()); err != nil {
 			return nil, err
 		}
 		return r.results(len(segs))
@@ -73,6 +69,35 @@ func (s *Store) pushBundle(ctx context.Context, fences []int64, segs []PushSegme
 		return nil, fmt.Errorf("push: %w: %w", sqlcall.ErrUnreadable, err)
 	}
 	return results, nil
+}
+
+// QueuePush adds the push of segments of distinct partitions to a transaction that others share. It skips locked
+// partitions, and reports a segment as busy instead of failing for it. done gets the results when the batch is read.
+func QueuePush(batch *pgx.Batch, segs []PushSegment, done func([]PushVerdict)) {
+	// lock_timeout bounds the few waits that SKIP LOCKED cannot avoid, such as that for an uncommitted partition of the
+	// same name. The server evaluates the condition before the call, which is cheaper than a statement of its own.
+	const call = `SELECT CASE WHEN queen.spool_check_fences_v1($13)
+		THEN queen.log_push_multi_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12) END
+		WHERE set_config('lock_timeout', '50ms', TRUE) IS NOT NULL`
+	batch.Queue(call, append(bundleArguments(segs, skipRejected, true), fencesOf(segs))...).QueryRow(func(row pgx.Row) error {
+		var r appendResult
+		if err := row.Scan(r.fields()); err != nil {
+			return err
+		}
+		results, err := r.results(len(segs))
+		done(results)
+		return err
+	})
+}
+
+// fencesOf returns the distinct fences of the segments, and never nil.
+func fencesOf(segs []PushSegment) []int64 {
+	fences := []int64{}
+	for i := range segs {
+		fences = append(fences, segs[i].Fences...)
+	}
+	slices.Sort(fences)
+	return slices.Compact(fences)
 }
 
 // distinctPartitions reports whether there are segments, each for another partition.

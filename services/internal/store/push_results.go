@@ -19,6 +19,10 @@ type appendResult struct {
 	duplicates pgtype.FlatArray[pgtype.Text] // nil if nothing was probed
 }
 
+func (r *appendResult) fields() pgtype.CompositeFields {
+	return pgtype.CompositeFields{&r.pids, &r.bases, &r.times, &r.duplicates}
+}
+
 func (r *appendResult) results(n int) ([]PushVerdict, error) {
 	if len(r.pids) != n || len(r.bases) != n || len(r.times) != n || r.duplicates != nil && len(r.duplicates) != n {
 		return nil, fmt.Errorf("push: %w: %d results for %d segments", sqlcall.ErrUnreadable, len(r.pids), n)

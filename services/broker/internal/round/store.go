@@ -3,7 +3,6 @@ package round
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"math"
 	"slices"
@@ -20,11 +19,6 @@ import (
 )
 
 const (
-	// lock_timeout bounds the few waits that SKIP LOCKED cannot avoid, such as that for an uncommitted partition of the
-	// same name. The server evaluates the condition before the call, which is cheaper than a statement of its own.
-	pushStatement = `SELECT CASE WHEN queen.spool_check_fences_v1($1)
-		THEN queen.log_push_multi_v2($2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, -1) END
-		WHERE set_config('lock_timeout', '50ms', TRUE) IS NOT NULL`
 	claimStatement = `SELECT * FROM queen.log_pop_round_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)`
 
 	codeSerialization = "40001"
@@ -46,7 +40,7 @@ func (db DB) Commit(ctx context.Context, w *Work) error {
 	return db.Pool.Do(ctx, "commit round", func(ctx context.Context, conn *pgx.Conn) error {
 		var batch pgx.Batch
 		if len(w.Segments) > 0 {
-			batch.Queue(pushStatement, pushArguments(w.Segments)...).QueryRow(w.readVerdicts)
+			store.QueuePush(&batch, w.Segments, func(results []store.PushVerdict) { w.Verdicts = results })
 		}
 		if len(w.Acks) > 0 {
 			w.Acked = store.QueueAckWhole(&batch, w.Acks)
@@ -63,11 +57,11 @@ func abortedBy(cause error) error {
 	return &pgconn.PgError{Severity: "ERROR", Code: codeSerialization, Message: "the round was aborted: " + cause.Error()}
 }
 
-// column returns one value of each row, as an array argument.
-func column[Row, T any](rows []Row, value func(*Row) T) []T {
-	values := make([]T, len(rows))
-	for i := range rows {
-		values[i] = value(&rows[i])
+// column returns one value of each claim, as an array argument.
+func column[T any](claims []*Claim, value func(*Claim) T) []T {
+	values := make([]T, len(claims))
+	for i, c := range claims {
+		values[i] = value(c)
 	}
 	return values
 }
@@ -76,56 +70,6 @@ func column[Row, T any](rows []Row, value func(*Row) T) []T {
 func idOrNull(id uuid.UUID) pgtype.UUID { return pgtype.UUID{Bytes: id, Valid: id != uuid.Nil} }
 
 func narrow[N int | int64](n N) int32 { return int32(min(n, math.MaxInt32)) }
-
-func pushArguments(segments []store.PushSegment) []any {
-	type segment = store.PushSegment
-	fences := []int64{}
-	var suspects []int32
-	var suspectBases []int64
-	for i := range segments {
-		s := &segments[i]
-		fences, suspectBases = append(fences, s.Fences...), append(suspectBases, s.Suspects...)
-		suspects = append(suspects, slices.Repeat([]int32{int32(i + 1)}, len(s.Suspects))...)
-	}
-	slices.Sort(fences)
-	return []any{
-		slices.Compact(fences),
-		column(segments, func(s *segment) string { return s.Queue }),
-		column(segments, func(s *segment) string { return s.Partition }),
-		column(segments, func(s *segment) int32 { return narrow(s.Count) }),
-		pgtype.FlatArray[[]byte](column(segments, func(s *segment) []byte { return s.Hashes })),
-		column(segments, func(s *segment) int64 { return s.Verified }),
-		pgtype.FlatArray[[]byte](column(segments, func(s *segment) []byte { return s.Blob })),
-		column(segments, func(s *segment) uuid.UUID { return s.Tenant }),
-		pgtype.FlatArray[pgtype.UUID](column(segments, func(s *segment) pgtype.UUID { return idOrNull(s.PartitionID) })),
-		column(segments, func(s *segment) int32 { return narrow(s.Window) }),
-		suspects, suspectBases,
-	}
-}
-
-// readVerdicts reads the result of log_push_multi_v2, whose arrays have an element for each segment.
-func (w *Work) readVerdicts(row pgx.Row) error {
-	var ids pgtype.FlatArray[pgtype.UUID]
-	var bases pgtype.FlatArray[pgtype.Int8]
-	var times pgtype.FlatArray[pgtype.Timestamptz]
-	var duplicates pgtype.FlatArray[pgtype.Text] // nil if nothing was probed
-	if err := row.Scan(pgtype.CompositeFields{&ids, &bases, &times, &duplicates}); err != nil {
-		return err
-	}
-	w.Verdicts = make([]store.PushVerdict, len(ids))
-	for i := range ids {
-		v := &w.Verdicts[i]
-		v.Status, v.PartitionID = store.PushBusy, ids[i].Bytes
-		if bases[i].Valid {
-			v.Status, v.BaseOffset, v.CreatedAt = store.PushQueued, bases[i].Int64, times[i].Time.UTC()
-		} else if duplicates != nil && duplicates[i].Valid {
-			if err := json.Unmarshal([]byte(duplicates[i].String), v); err != nil { //nolint:musttag // the members have the names of the fields
-				return err
-			}
-		}
-	}
-	return nil
-}
 
 func claimArguments(claims []*Claim) []any {
 	var ends []int32
@@ -147,15 +91,15 @@ func claimArguments(claims []*Claim) []any {
 		ends = append(ends, int32(len(names)))
 	}
 	return []any{
-		column(claims, func(c **Claim) uuid.UUID { return (*c).Tenant }),
-		column(claims, func(c **Claim) string { return (*c).Queue }),
-		column(claims, func(c **Claim) string { return (*c).Group }),
-		column(claims, func(c **Claim) string { return (*c).Worker }),
-		column(claims, func(c **Claim) int32 { return narrow(max((*c).Budget, 1)) }),
-		column(claims, func(c **Claim) int32 { return narrow(cmp.Or(max((*c).MaxPartitions, 0), math.MaxInt32)) }),
-		column(claims, func(c **Claim) int32 { return narrow((*c).MaxBytes) }),
-		column(claims, func(c **Claim) int32 { return narrow((*c).LeaseSeconds) }),
-		column(claims, func(c **Claim) bool { return (*c).AutoAck }),
+		column(claims, func(c *Claim) uuid.UUID { return c.Tenant }),
+		column(claims, func(c *Claim) string { return c.Queue }),
+		column(claims, func(c *Claim) string { return c.Group }),
+		column(claims, func(c *Claim) string { return c.Worker }),
+		column(claims, func(c *Claim) int32 { return narrow(max(c.Budget, 1)) }),
+		column(claims, func(c *Claim) int32 { return narrow(cmp.Or(max(c.MaxPartitions, 0), math.MaxInt32)) }),
+		column(claims, func(c *Claim) int32 { return narrow(c.MaxBytes) }),
+		column(claims, func(c *Claim) int32 { return narrow(c.LeaseSeconds) }),
+		column(claims, func(c *Claim) bool { return c.AutoAck }),
 		ends, ids, names, knownBases, knownTimes,
 	}
 }
