@@ -59,7 +59,7 @@ func normaliseStatus(word string) string {
 }
 
 var (
-	ackNames      = ackItemNames()
+	ackNames      = AckItemNames()
 	ackBatchNames = NewNames("acknowledgments", KindGroup)
 )
 
@@ -70,16 +70,16 @@ var poppedMembers = []string{
 	"retryCount", "errorMessage", "replayOf",
 }
 
-// ackItemNames returns the members of an ack, plus the given ones.
-func ackItemNames(more ...string) *Names {
+// AckItemNames returns the members of an ack, plus the given ones.
+func AckItemNames(more ...string) *Names {
 	return NewNames(append([]string{KindTransactionID, KindPartitionID, "status", KindLease, "error", KindGroup, "offset", "delayMs"}, more...)...).
 		Mistake("success", "status").
 		Ignoring(poppedMembers...)
 }
 
-// ackItem reads one ack. Its group is "" if the ack names none. Strings that equal those of the
+// ReadAckItem reads one ack. Its group is "" if the ack names none. Strings that equal those of the
 // previous ack share their memory.
-func ackItem(f *Fields, last *AckItem) AckItem {
+func ReadAckItem(f *Fields, last *AckItem) AckItem {
 	item := AckItem{
 		TransactionID: f.Name(KindTransactionID, KindTransactionID),
 		PartitionID:   f.text(KindPartitionID, last.PartitionID, MaxTransactionIDBytes),
@@ -139,7 +139,7 @@ func ReadAck(body []byte) (AckRequest, Warnings, error) {
 
 func readAck(body []byte) (AckRequest, Warnings, error) {
 	f := ReadObject(body, ackNames)
-	item := ackItem(f, &AckItem{})
+	item := ReadAckItem(f, &AckItem{})
 	if f.err != nil {
 		return AckRequest{}, nil, f.err
 	}
@@ -153,7 +153,7 @@ func ackRequest(group string, w Warnings, items ...AckItem) (AckRequest, Warning
 		own := items[i].Group
 		if own != "" && group != "" && own != group {
 			return AckRequest{}, nil, Invalid("acknowledgments[%d].consumerGroup: %q contradicts the consumerGroup of the request, %q; leave one of them out",
-				i, clip(own), clip(group))
+				i, Clip(own), Clip(group))
 		}
 		items[i].Group = cmp.Or(own, group, QueueModeGroup)
 	}
@@ -177,7 +177,7 @@ func readAckBatch(body []byte) (AckRequest, Warnings, error) {
 		var f Fields
 		var last AckItem
 		return true, p.Objects(ackNames, &f, func() error {
-			last = ackItem(&f, &last)
+			last = ReadAckItem(&f, &last)
 			items = append(items, last)
 			return f.err
 		})

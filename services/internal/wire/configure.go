@@ -86,7 +86,7 @@ func merges(f *Fields) bool {
 	text, given := f.Scalar("mode")
 	word, ok := MatchWord(text, "merge", "replace")
 	if given && !ok {
-		f.Fail(Invalid(`mode must be "merge" or "replace", got %s`, clip(f.Raw("mode"))))
+		f.Fail(Invalid(`mode must be "merge" or "replace", got %s`, Clip(f.Raw("mode"))))
 	}
 	return word == "merge"
 }

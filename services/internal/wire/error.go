@@ -11,8 +11,8 @@ type Error struct{ Text string }
 // Error implements error.
 func (e *Error) Error() string { return e.Text }
 
-// clip shortens client input for use in an error message.
-func clip[T string | []byte](sent T) string {
+// Clip shortens client input for use in an error message.
+func Clip[T string | []byte](sent T) string {
 	const enough = 80
 	if len(sent) <= enough {
 		return string(sent)

@@ -71,7 +71,7 @@ func fetchEntry(f *Fields) FetchEntry {
 		Queue: f.Name(KindQueue, KindQueue), Partition: cmp.Or(f.Name(KindPartition, KindPartition), DefaultPartition),
 		Offset: int64(f.Int("offset", -1, 0, math.MaxInt)), MaxBytes: int64(f.Limit("maxBytes", FetchBytesDefault, 0, FetchBytesMax)),
 	}
-	e.PartitionID.UUID, e.PartitionID.Valid = f.optionalUUID("partitionId")
+	e.PartitionID.UUID, e.PartitionID.Valid = f.OptionalUUID("partitionId")
 	if !f.Given(KindQueue) {
 		f.Reject(KindQueue, "a name is needed")
 	}

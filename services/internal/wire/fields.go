@@ -103,7 +103,7 @@ func (f *Fields) Reject(name, format string, args ...any) {
 	}
 	f.p.push(name)
 	defer f.p.pop()
-	f.Fail(f.p.fail(format, args...))
+	f.Fail(f.p.Errorf(format, args...))
 }
 
 // Fail records an error, unless there is one already. It ignores nil.
@@ -118,7 +118,7 @@ func (f *Fields) Errorf(format string, args ...any) error {
 	if f.query {
 		return Invalid(format, args...)
 	}
-	return f.p.fail(format, args...)
+	return f.p.Errorf(format, args...)
 }
 
 // Noun returns "parameter" for a query and "member" for an object.
@@ -202,9 +202,9 @@ func (f *Fields) set(i int, sent, value []byte) error {
 	case first.sent == nil:
 		f.fields[i] = field{sent, value}
 	case bytes.Equal(first.sent, sent):
-		return f.Errorf("key %q is given twice", clip(sent))
+		return f.Errorf("key %q is given twice", Clip(sent))
 	case !f.same(first.value, value):
-		return f.Errorf("%s is given twice with different values, as %q and as %q", f.names.known[i], clip(first.sent), clip(sent))
+		return f.Errorf("%s is given twice with different values, as %q and as %q", f.names.known[i], Clip(first.sent), Clip(sent))
 	}
 	return nil
 }
@@ -233,7 +233,7 @@ func (f *Fields) checkNames() error {
 		advice := f.names.likelyMeant(fold(sent), f.given)
 		switch {
 		case advice != "":
-			return f.Errorf("unknown %s %q: did you mean %s? (%s)", f.Noun(), clip(sent), advice, f.names.list())
+			return f.Errorf("unknown %s %q: did you mean %s? (%s)", f.Noun(), Clip(sent), advice, f.names.list())
 		case f.names.strict || !f.names.lenient:
 			return f.unknown(other)
 		}
@@ -250,7 +250,7 @@ func (f *Fields) checkNames() error {
 }
 
 func (f *Fields) unknown(sent []byte) error {
-	return f.Errorf("unknown %s %q; %s", f.Noun(), clip(sent), f.names.list())
+	return f.Errorf("unknown %s %q; %s", f.Noun(), Clip(sent), f.names.list())
 }
 
 func (f *Fields) blank(value []byte) bool {

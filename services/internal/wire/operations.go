@@ -104,7 +104,7 @@ func (s operationSet) read(p *Parser) (ops Operations, _ error) {
 	start := p.dec.InputOffset()
 	copied := start // out holds the array up to here
 	err := p.Array(func(i int) error {
-		p.at(i)
+		p.At(i)
 		before := p.dec.InputOffset()
 		rewritten, err := s.readOne(p, &f)
 		if err != nil {
@@ -147,7 +147,7 @@ func (s operationSet) readOne(p *Parser, f *Fields) (rewritten []byte, err error
 			rewritten, err = kind.read(p, f)
 			return err
 		case tooDeep(p.body):
-			return p.fail("nested deeper than %d levels", MaxDepth)
+			return p.Errorf("nested deeper than %d levels", MaxDepth)
 		}
 		defer func(w Warnings) { p.warnings = w }(p.warnings) // all names of an unknown operation would be reported
 		return f.Read(p, opNames, nil)                        // rejects a second "op"
@@ -157,7 +157,7 @@ func (s operationSet) readOne(p *Parser, f *Fields) (rewritten []byte, err error
 
 func (k *operationKind) read(p *Parser, f *Fields) (rewritten []byte, err error) {
 	if k.rejection != "" {
-		return nil, p.fail("%s", k.rejection)
+		return nil, p.Errorf("%s", k.rejection)
 	}
 	earlier := p.warnings
 	if err := f.Read(p, k.names, nil); err != nil {

@@ -70,8 +70,8 @@ func (p *Parser) finish() error {
 	return nil
 }
 
-// fail returns an Error that includes the path to the current value.
-func (p *Parser) fail(format string, args ...any) error {
+// Errorf returns an Error that includes the path to the current value.
+func (p *Parser) Errorf(format string, args ...any) error {
 	if len(p.path) > 0 {
 		format = strings.ReplaceAll(p.place(), "%", "%%") + ": " + format
 	}
@@ -81,8 +81,8 @@ func (p *Parser) fail(format string, args ...any) error {
 func (p *Parser) push(name string) { p.path = append(p.path, step{name, noIndex}) }
 func (p *Parser) pop()             { p.path = p.path[:len(p.path)-1] }
 
-// at records the current index of the array at the end of the path.
-func (p *Parser) at(i int) { p.path[len(p.path)-1].index = i }
+// At records the current index of the array at the end of the path.
+func (p *Parser) At(i int) { p.path[len(p.path)-1].index = i }
 
 func (p *Parser) place() string {
 	var b strings.Builder
@@ -147,7 +147,7 @@ func (p *Parser) Array(element func(i int) error) error {
 			break
 		}
 		if i == MaxElements {
-			return p.fail("more than %d elements in one request", MaxElements)
+			return p.Errorf("more than %d elements in one request", MaxElements)
 		}
 		if err := element(i); err != nil {
 			return err
@@ -163,7 +163,7 @@ func (p *Parser) Array(element func(i int) error) error {
 // and calls each.
 func (p *Parser) Objects(names *Names, f *Fields, each func() error) error {
 	return p.Array(func(i int) error {
-		p.at(i)
+		p.At(i)
 		if err := f.Read(p, names, nil); err != nil {
 			return err
 		}
@@ -189,10 +189,10 @@ func (p *Parser) wrongKind(want string, kind jsontext.Kind) error {
 			return p.syntax(err)
 		}
 	}
-	return p.fail("%s is allowed here, got %s", want, kindName(kind))
+	return p.Errorf("%s is allowed here, got %s", want, KindName(kind))
 }
 
-func kindName(kind jsontext.Kind) string {
+func KindName(kind jsontext.Kind) string {
 	switch kind {
 	case 'n':
 		return "null"
@@ -219,7 +219,7 @@ func (p *Parser) Raw() ([]byte, error) {
 	end := p.dec.InputOffset()
 	value := p.body[end-int64(len(v)) : end : end]
 	if tooDeep(value) {
-		return nil, p.fail("nested deeper than %d levels", MaxDepth)
+		return nil, p.Errorf("nested deeper than %d levels", MaxDepth)
 	}
 	return value, nil
 }

@@ -173,7 +173,7 @@ func subscriptionMode(f *Fields, fallback string) string {
 }
 
 func rejectPop(f *Fields, name, allowed string) {
-	f.Fail(Invalid("%s=%q: %s is allowed", name, clip(f.Raw(name)), allowed))
+	f.Fail(Invalid("%s=%q: %s is allowed", name, Clip(f.Raw(name)), allowed))
 }
 
 // popInt and popBool reject an empty value, although other routes treat it as absent. A client that

@@ -33,8 +33,8 @@ var (
 	pushItemNames = messageNames(memberDelay, memberDeliverAt).WithoutDelay(`"delayMs", in milliseconds, or "deliverAt"`)
 )
 
-// itemNames returns the members of a message that a transaction or a stream cycle pushes, plus the given ones.
-func itemNames(more ...string) *Names {
+// ItemNames returns the members of a message that a transaction or a stream cycle pushes, plus the given ones.
+func ItemNames(more ...string) *Names {
 	return messageNames(more...).WithoutDelay("a timer, or a delayed item of POST /api/v1/push")
 }
 
@@ -90,7 +90,7 @@ func pushItem(f *Fields, last *PushItem, payload []byte) PushItem {
 		Payload:       payload,
 		Headers:       f.headersAfter(last.Headers),
 	}
-	item.TraceID, item.HasTrace = f.optionalUUID("traceId")
+	item.TraceID, item.HasTrace = f.OptionalUUID("traceId")
 	switch {
 	case item.Queue == "":
 		f.Fail(f.Errorf("missing field `queue`: a name of 1 to 255 characters is needed"))

@@ -55,9 +55,9 @@ var operationTypes = []string{"push", "ack", "kv", "timer", "timers"}
 
 var (
 	txNames     = NewNames("operations", "requiredLeases", "kv", "timers")
-	txItemNames = itemNames("data")
-	txPushNames = itemNames("data", "type", "items")
-	txAckNames  = ackItemNames("type")
+	txItemNames = ItemNames("data")
+	txPushNames = ItemNames("data", "type", "items")
+	txAckNames  = AckItemNames("type")
 	txTypeNames = NewNames("type").Lenient()
 )
 
@@ -91,7 +91,7 @@ func (t *txReader) member(p *Parser, name string) (bool, error) {
 	switch {
 	case name == "operations":
 		return true, p.Array(func(i int) error {
-			p.at(i)
+			p.At(i)
 			t.operations++
 			return p.tagged("type", func(word string) error { return t.readOperation(p, word) })
 		})
@@ -114,7 +114,7 @@ func (t *txReader) readOperation(p *Parser, sent string) error {
 		if err := f.Read(p, txAckNames, nil); err != nil {
 			return err
 		}
-		t.lastAck = ackItem(f, &t.lastAck)
+		t.lastAck = ReadAckItem(f, &t.lastAck)
 		t.lastAck.Group = GroupOrDefault(t.lastAck.Group)
 		t.req.Ops = append(t.req.Ops, TxOp{Kind: TxAck, Ack: t.lastAck})
 		return f.err
@@ -131,7 +131,7 @@ func (t *txReader) readOperation(p *Parser, sent string) error {
 
 // misplaced rejects a key or timer operation that was put among the pushes and acks.
 func (p *Parser) misplaced(kind, array string) error {
-	return p.fail("a %q operation is not allowed here; it belongs into the array %q at the TOP LEVEL of the request, beside %q",
+	return p.Errorf("a %q operation is not allowed here; it belongs into the array %q at the TOP LEVEL of the request, beside %q",
 		kind, array, "operations")
 }
 
@@ -160,13 +160,13 @@ func (t *txReader) push(p *Parser) error {
 
 // add appends one push item.
 func (t *txReader) add(f *Fields) error {
-	t.req.Ops = append(t.req.Ops, txPush(f, &t.lastPush))
+	t.req.Ops = append(t.req.Ops, ReadTxPush(f, &t.lastPush))
 	return f.err
 }
 
-// txPush reads a push item of a transaction or a stream cycle, and stores it in last. These also
+// ReadTxPush reads a push item of a transaction or a stream cycle, and stores it in last. These also
 // accept "data", as an alias of "payload".
-func txPush(f *Fields, last *PushItem) TxOp {
+func ReadTxPush(f *Fields, last *PushItem) TxOp {
 	payload, data := f.Raw("payload"), f.Raw("data")
 	switch {
 	case payload == nil:
@@ -178,29 +178,29 @@ func txPush(f *Fields, last *PushItem) TxOp {
 	return TxOp{Kind: TxPush, Push: *last}
 }
 
-// optionalUUID reads an id that may be absent or empty.
-func (f *Fields) optionalUUID(name string) (id uuid.UUID, given bool) {
+// OptionalUUID reads an id that may be absent or empty.
+func (f *Fields) OptionalUUID(name string) (id uuid.UUID, given bool) {
 	text := f.Text(name)
 	if text == "" {
 		return uuid.Nil, false
 	}
 	id, err := uuid.Parse(text)
 	if err != nil {
-		f.Reject(name, "%q is not a UUID", clip(text))
+		f.Reject(name, "%q is not a UUID", Clip(text))
 	}
 	return id, true
 }
 
 func (p *Parser) leases(req *TxRequest) error {
 	return p.Array(func(i int) error {
-		p.at(i)
+		p.At(i)
 		quoted, err := p.quoted()
 		if quoted == nil {
 			return err
 		}
 		id, problem := nameOf(quoted, KindLease, "")
 		if problem != "" {
-			return p.fail("%s", problem)
+			return p.Errorf("%s", problem)
 		}
 		if id != "" {
 			req.RequiredLeases = append(req.RequiredLeases, id)

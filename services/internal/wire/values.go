@@ -34,12 +34,12 @@ func (f *Fields) Invalid(name, allowed string) {
 		f.Reject(name, "must be %s", allowed)
 		return
 	}
-	f.Reject(name, "%s is allowed here, got %s", allowed, clip(f.Raw(name)))
+	f.Reject(name, "%s is allowed here, got %s", allowed, Clip(f.Raw(name)))
 }
 
 // WrongKind records that the value of a name is not of the allowed kind.
 func (f *Fields) WrongKind(name, allowed string) {
-	f.Reject(name, "%s is allowed here, got %s", allowed, kindName(jsontext.Value(f.Raw(name)).Kind()))
+	f.Reject(name, "%s is allowed here, got %s", allowed, KindName(jsontext.Value(f.Raw(name)).Kind()))
 }
 
 // Scalar returns a value as text, without quotes and surrounding whitespace.

@@ -24,8 +24,7 @@ func TestAWordThatWouldHaveNoEffectIsRejected(t *testing.T) {
 		_, err = wire.ReadPop(values, defaults())
 		return err
 	}
-	const cycle = `{"query_id":"00000000-0000-0000-0000-000000000001","partition_id":"00000000-0000-0000-0000-000000000001",`
-	ack, tx, cycles := errorOf(wire.ReadAck), errorOf(wire.ReadTransaction), errorOf(wire.ReadCycle)
+	ack, tx := errorOf(wire.ReadAck), errorOf(wire.ReadTransaction)
 	for _, c := range []struct {
 		read       func(string) error
 		sent, want string
@@ -48,11 +47,6 @@ func TestAWordThatWouldHaveNoEffectIsRejected(t *testing.T) {
 		{tx, `{"dryRun":true,"operations":[{"type":"ack"}]}`, `unknown member "dryRun"`},
 		{tx, `{"operations":[{"type":"push","partition":"p","items":[]}]}`, `"partition" is not allowed beside "items"`},
 		{tx, `{"operations":[{"type":"push","queue":"q","data":1,"payload":2}]}`, "differ"},
-		{cycles, cycle + `"ack":{"status":"dlq"}}`, "no dead letter"},
-		{cycles, cycle + `"ack":{"status":"failed"},"push_items":[{"queue":"q","payload":1}]}`, "comes again"},
-		{cycles, cycle + `"ack":{},"release_lease":false}`, `"count"`},
-		{cycles, cycle + `"state_ops":[{"type":"upsert","key":"k"}]}`, "`value`"},
-		{errorOf(wire.ReadStateRead), cycle + `"ripe_at_or_before":"soon"}`, "a number"},
 	} {
 		require.ErrorContains(t, c.read(c.sent), c.want, c.sent)
 	}

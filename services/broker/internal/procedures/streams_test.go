@@ -17,8 +17,8 @@ import (
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
 
-func streamQuery(name, hash string) streams.StoredQuery {
-	return streams.StoredQuery{Name: name, SourceQueue: "q", ConfigHash: hash, Reset: true}
+func streamQuery(name, hash string) streams.Query {
+	return streams.Query{Name: name, SourceQueue: "q", ConfigHash: hash, Reset: true}
 }
 
 // streams registers, resets and deletes queries, and commits cycles whose sinks are other cycles' sources.

@@ -8,7 +8,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
-	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/settle"
@@ -29,7 +28,7 @@ type cycle struct {
 
 // Cycle commits one cycle. A rejection by the database is reported in the response, unless it has an
 // error of its own. Once the request is admitted, a client that disconnects does not interrupt it.
-func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub string, req CycleRequest) (resp wire.CycleResponse, err error) {
+func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub string, req CycleRequest) (resp CycleResponse, err error) {
 	defer func() { s.metrics.cycle(&resp, err) }()
 	c := &cycle{Service: s, request: storeCycle(tenant, &req), until: time.Now().Add(deadline)}
 	if c.sinks, err = c.newSinks(producerSub, req.Sinks); err != nil {
@@ -69,7 +68,7 @@ func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub strin
 
 // keepFailed stores a dead letter if a later ack has passed the message of a cycle that reports a failure, or whose writes
 // were rolled back for its ack. No delivery follows for that message.
-func (c *cycle) keepFailed(ctx context.Context, req *CycleRequest, resp *wire.CycleResponse) error {
+func (c *cycle) keepFailed(ctx context.Context, req *CycleRequest, resp *CycleResponse) error {
 	a := req.Ack
 	if a == nil || a.TransactionID == "" || a.OK && (resp.Code != StreamAckRejected || len(req.StateOps)+len(req.Sinks) == 0) {
 		return nil
@@ -183,10 +182,10 @@ func (c *cycle) complete(out *store.CycleResult) {
 	batch.Announce(c.Announcer.Wake)
 }
 
-func (c *cycle) response(out *store.CycleResult) wire.CycleResponse {
-	resp := wire.CycleResponse{
+func (c *cycle) response(out *store.CycleResult) CycleResponse {
+	resp := CycleResponse{
 		Success: out.Code == "", QueryID: c.request.QueryID, PartitionID: c.request.PartitionID,
-		StateOps: out.StateOps, Pushes: []wire.SinkResult{}, Error: out.Error, Code: out.Code, AckCode: out.AckCode,
+		StateOps: out.StateOps, Pushes: []SinkResult{}, Error: out.Error, Code: out.Code, AckCode: out.AckCode,
 	}
 	if out.Queue != "" {
 		resp.Queue = &out.Queue
@@ -196,26 +195,9 @@ func (c *cycle) response(out *store.CycleResult) wire.CycleResponse {
 		resp.Pushes = c.sinks.results()
 	}
 	if out.Ack != nil {
-		resp.Ack = &wire.CycleAckResult{Success: true, Count: out.Ack.Count, Released: out.Ack.Released}
+		resp.Ack = &CycleAckResult{Success: true, Count: out.Ack.Count, Released: out.Ack.Released}
 	}
 	return resp
-}
-
-// CycleRequest is a cycle with what the database needs to recognise a repeat.
-type CycleRequest struct {
-	wire.CycleRequest
-	digests []byte // of its body
-}
-
-// ReadCycle reads the body of a cycle.
-func ReadCycle(body []byte, keys *entry.DigestKeys) (CycleRequest, wire.Warnings, error) {
-	cycle, warnings, err := wire.ReadCycle(body)
-	req := CycleRequest{CycleRequest: cycle}
-	// A cycle that writes nothing gets no digest: a filter sends the same one for each message that it drops.
-	if err == nil && cycle.Ack != nil && !cycle.Ack.HasOffset && !cycle.ReleaseLease && len(cycle.StateOps)+len(cycle.Sinks) > 0 {
-		req.digests = keys.Digests(body)
-	}
-	return req, warnings, err
 }
 
 // createdAtLayout is the format of a segment's time in all responses.
@@ -233,15 +215,15 @@ type sinks struct {
 
 // destination holds the items for one partition.
 type destination struct {
-	result  wire.SinkResult
-	items   []*wire.SinkItem
-	frames  []*wire.SinkItem        // the items in the current segment
-	offsets map[string]int64        // by transaction id, where a message is known to be stored
-	written map[*wire.SinkItem]bool // the items with a transaction id that this cycle stored
+	result  SinkResult
+	items   []*SinkItem
+	frames  []*SinkItem        // the items in the current segment
+	offsets map[string]int64   // by transaction id, where a message is known to be stored
+	written map[*SinkItem]bool // the items with a transaction id that this cycle stored
 }
 
 // newSinks gives the items their message ids and groups them by partition.
-func (c *cycle) newSinks(producerSub string, items []wire.SinkItem) (*sinks, error) {
+func (c *cycle) newSinks(producerSub string, items []SinkItem) (*sinks, error) {
 	ids := make([]uuid.UUID, len(items))
 	if err := c.IDs.Fill(ids); err != nil {
 		return nil, err
@@ -255,8 +237,8 @@ func (c *cycle) newSinks(producerSub string, items []wire.SinkItem) (*sinks, err
 		d := byName[name]
 		if d == nil {
 			d = &destination{
-				result:  wire.SinkResult{Queue: name[0], Partition: name[1], Status: wire.StatusDuplicate},
-				offsets: make(map[string]int64), written: make(map[*wire.SinkItem]bool),
+				result:  SinkResult{Queue: name[0], Partition: name[1], Status: wire.StatusDuplicate},
+				offsets: make(map[string]int64), written: make(map[*SinkItem]bool),
 			}
 			byName[name], s.destinations = d, append(s.destinations, d)
 		}
@@ -313,13 +295,13 @@ func (s *sinks) record(results []store.PushVerdict, committed bool) {
 }
 
 // results reports the partitions of a committed cycle, with every item that was not stored again.
-func (s *sinks) results() []wire.SinkResult {
-	results := make([]wire.SinkResult, len(s.destinations))
+func (s *sinks) results() []SinkResult {
+	results := make([]SinkResult, len(s.destinations))
 	for n, d := range s.destinations {
 		results[n] = d.result
 		for i, item := range d.items {
 			if offset, stored := d.offsets[item.Push.TransactionID]; stored && !d.written[item] {
-				results[n].Dups = append(results[n].Dups, wire.SinkDup{Index: i, Offset: offset})
+				results[n].Dups = append(results[n].Dups, SinkDup{Index: i, Offset: offset})
 			}
 		}
 	}

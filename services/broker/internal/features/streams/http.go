@@ -45,8 +45,8 @@ func (a *Routes) Register() {
 
 // registerStreamQuery handles POST /streams/v1/queries.
 func (a *Routes) registerStreamQuery(c *httpapi.Exchange) error {
-	q, err := httpapi.ParseStrict(c, func(body []byte) (wire.StreamQuery, error) {
-		q, warnings, err := wire.ReadStreamQuery(body)
+	q, err := httpapi.ParseStrict(c, func(body []byte) (Query, error) {
+		q, warnings, err := ReadQuery(body)
 		c.Warn(warnings)
 		return q, err
 	})
@@ -80,7 +80,7 @@ func (a *Routes) listStreamQueries(c *httpapi.Exchange, p *wire.Fields) error {
 
 // deleteStreamQuery handles DELETE /streams/v1/queries/:name.
 func (a *Routes) deleteStreamQuery(c *httpapi.Exchange) error {
-	query, err := httpapi.PathName(c, "name", wire.KindStreamQuery)
+	query, err := httpapi.PathName(c, "name", KindStreamQuery)
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (a *Routes) streamState(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	req, w, err := wire.ReadStateRead(body)
+	req, w, err := ReadStateRead(body)
 	if err != nil {
 		return rejectStreamRequest(c, err, streamRejection{Rows: []struct{}{}})
 	}
@@ -126,10 +126,10 @@ func (a *Routes) streamCycle(c *httpapi.Exchange) error {
 	if err != nil {
 		return rejectStreamRequest(c, err, streamRejection{})
 	}
-	if err := entry.CheckPayloadSizes("push_items", req.Sinks, func(s *wire.SinkItem) []byte { return s.Push.Payload }); err != nil {
+	if err := entry.CheckPayloadSizes("push_items", req.Sinks, func(s *SinkItem) []byte { return s.Push.Payload }); err != nil {
 		return rejectStreamRequest(c, err, streamRejection{})
 	}
-	sinks := entry.CheckQueuesOf(c.Call, req.Sinks, func(s *wire.SinkItem) string { return s.Push.Queue })
+	sinks := entry.CheckQueuesOf(c.Call, req.Sinks, func(s *SinkItem) string { return s.Push.Queue })
 	if err := cmp.Or(sinks, c.Call.CheckIDs(c.Ctx(), req.QueryID, req.PartitionID)); err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func newMetrics(meter metric.Meter) *metrics {
 	}
 }
 
-func (m *metrics) cycle(resp *wire.CycleResponse, err error) {
+func (m *metrics) cycle(resp *CycleResponse, err error) {
 	cmp.Or(m.cycles[cmp.Or(outcomeOf(err), resp.Code, outcomeCommitted)], m.cycles[outcomeFailed]).Add(1)
 }
 

@@ -77,16 +77,16 @@ func (s *Service) rejection(code string) error {
 
 // Register creates, updates or resets a query. It returns a response along with ErrConflict and
 // ErrDenied. A reset deletes the state in as many transactions as its size requires.
-func (s *Service) Register(ctx context.Context, scope sqlcall.Scope, q wire.StreamQuery) (wire.StreamRegistered, error) {
+func (s *Service) Register(ctx context.Context, scope sqlcall.Scope, q Query) (RegisterResponse, error) {
 	var out Registered
 	var reset bool
 	for more := true; more; more = out.Pending {
 		err := s.call(ctx, limits.ClassMaint, func(ctx context.Context) (err error) {
-			out, err = s.database().RegisterStreamQuery(ctx, scope, StoredQuery(q))
+			out, err = s.database().RegisterStreamQuery(ctx, scope, q)
 			return err
 		})
 		if err != nil {
-			return wire.StreamRegistered{}, err
+			return RegisterResponse{}, err
 		}
 		// Another runner's registration may complete the reset that this one began. Only the first
 		// call may begin one, or two runners with different hashes could reset each other forever.
@@ -94,11 +94,11 @@ func (s *Service) Register(ctx context.Context, scope sqlcall.Scope, q wire.Stre
 	}
 	switch {
 	case out.Denied:
-		return wire.StreamRegistered{Denied: true, Error: out.Error}, ErrDenied
+		return RegisterResponse{Denied: true, Error: out.Error}, ErrDenied
 	case !out.Success:
-		return wire.StreamRegistered{QueryID: out.QueryID, Name: q.Name, Error: out.Error}, ErrConflict
+		return RegisterResponse{QueryID: out.QueryID, Name: q.Name, Error: out.Error}, ErrConflict
 	}
-	return wire.StreamRegistered{Success: true, QueryID: out.QueryID, Name: q.Name, ConfigHash: q.ConfigHash, Fresh: &out.Fresh, Reset: &reset}, nil
+	return RegisterResponse{Success: true, QueryID: out.QueryID, Name: q.Name, ConfigHash: q.ConfigHash, Fresh: &out.Fresh, Reset: &reset}, nil
 }
 
 // Delete removes a query and its state, in as many transactions as its size requires. It reports
@@ -128,7 +128,7 @@ const (
 )
 
 // State reads state rows and passes the response to send. Its memory stays reserved until send returns.
-func (s *Service) State(ctx context.Context, tenant uuid.UUID, req wire.StateRead, send func(response []byte) error) error {
+func (s *Service) State(ctx context.Context, tenant uuid.UUID, req StateRead, send func(response []byte) error) error {
 	memory := s.Pops.Replies.Budget().Reservation()
 	defer memory.Release()
 	response, err := s.read(ctx, tenant, req, &memory)
@@ -142,11 +142,8 @@ func (s *Service) State(ctx context.Context, tenant uuid.UUID, req wire.StateRea
 
 // read reserves memory before each call. The database returns no more than that, and otherwise reports
 // how much is needed.
-func (s *Service) read(ctx context.Context, tenant uuid.UUID, req wire.StateRead, memory *limits.Reservation) ([]byte, error) {
-	read := StateRead{
-		QueryID: req.QueryID, PartitionID: req.PartitionID, Keys: req.Keys, KeyPrefix: req.KeyPrefix, RipeAt: req.RipeAt,
-		MaxBytes: firstReadBytes, RequirePartition: s.Config.Security.Tenancy(),
-	}
+func (s *Service) read(ctx context.Context, tenant uuid.UUID, read StateRead, memory *limits.Reservation) ([]byte, error) {
+	read.MaxBytes, read.RequirePartition = firstReadBytes, s.Config.Security.Tenancy()
 	waiting, cancel := context.WithDeadlineCause(ctx, time.Now().Add(deadline), limits.ErrOverloaded)
 	defer cancel()
 	for {
@@ -161,11 +158,11 @@ func (s *Service) read(ctx context.Context, tenant uuid.UUID, req wire.StateRead
 		if err != nil {
 			return nil, err
 		}
-		if rows.Code != StreamStateTooLarge || rows.Bytes > wire.MaxStateBytes {
+		if rows.Code != StreamStateTooLarge || rows.Bytes > MaxStateBytes {
 			return rows.JSON, s.rejection(rows.Code)
 		}
 		// Waiting reads hold nothing, so they cannot block each other.
 		memory.Release()
-		read.MaxBytes = min(rows.Bytes+rows.Bytes/4, wire.MaxStateBytes) // the state may grow meanwhile
+		read.MaxBytes = min(rows.Bytes+rows.Bytes/4, MaxStateBytes) // the state may grow meanwhile
 	}
 }

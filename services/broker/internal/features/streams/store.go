@@ -28,8 +28,8 @@ const (
 	StreamDuplicate = "duplicate"
 )
 
-// StoredQuery is the registration of a stream query.
-type StoredQuery struct {
+// Query is the body of POST /streams/v1/queries.
+type Query struct {
 	Name        string `json:"name"`
 	SourceQueue string `json:"source_queue"`
 	SinkQueue   string `json:"sink_queue"`
@@ -49,9 +49,9 @@ type Registered struct {
 }
 
 // RegisterStreamQuery creates, updates or resets a query (streams_register_query_v1).
-func (d Database) RegisterStreamQuery(ctx context.Context, scope sqlcall.Scope, q StoredQuery) (out Registered, err error) {
+func (d Database) RegisterStreamQuery(ctx context.Context, scope sqlcall.Scope, q Query) (out Registered, err error) {
 	err = sqlcall.Within(d.DB, scope).Confirmed().Row(ctx, "register a stream query",
-		`SELECT queen.streams_register_query_v1($1, $2) -> 0 -> 'result'`, []any{[]StoredQuery{q}, scope.Tenant}, &out)
+		`SELECT queen.streams_register_query_v1($1, $2) -> 0 -> 'result'`, []any{[]Query{q}, scope.Tenant}, &out)
 	return out, err
 }
 

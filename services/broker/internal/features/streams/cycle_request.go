@@ -1,10 +1,13 @@
-package wire
+package streams
 
 import (
 	"encoding/json"
 	"math"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // CycleRequest is the body of POST /streams/v1/cycle.
@@ -15,6 +18,7 @@ type CycleRequest struct {
 	Sinks                []SinkItem
 	Ack                  *CycleAck // nil for an idle flush
 	ReleaseLease         bool
+	digests              []byte // of the body, by which the database recognises a repeat
 }
 
 // StateOp writes or deletes one state row.
@@ -27,7 +31,7 @@ type StateOp struct {
 
 // SinkItem is a message that a cycle pushes.
 type SinkItem struct {
-	TxOp
+	wire.TxOp
 	MessageID uuid.UUID // uuid.Nil if the broker is to generate it
 }
 
@@ -40,20 +44,20 @@ type CycleAck struct {
 }
 
 var (
-	cycleNames = NewNames("query_id", "partition_id", "consumer_group", "state_ops", "push_items", "ack", "release_lease").
+	cycleNames = wire.NewNames("query_id", "partition_id", "consumer_group", "state_ops", "push_items", "ack", "release_lease").
 			Mistake("group", "consumer_group").Mistake("acks", "ack").Mistake("items", "push_items").
 			Unsupported("expected_version", `"expected_version" in an element of "state_ops"`)
-	stateOpNames = NewNames("type", "key", "value", "expected_version").Mistake("version", "expected_version").
+	stateOpNames = wire.NewNames("type", "key", "value", "expected_version").Mistake("version", "expected_version").
 			Mistake("op", "type").Mistake("val", "value")
-	sinkNames     = itemNames("data", "messageId")
-	cycleAckNames = ackItemNames("count")
+	sinkNames     = wire.ItemNames("data", "messageId")
+	cycleAckNames = wire.AckItemNames("count")
 )
 
 // cycleReader reads a cycle.
 type cycleReader struct {
 	req        CycleRequest
-	element    Fields
-	lastPush   PushItem
+	element    wire.Fields
+	lastPush   wire.PushItem
 	stateBytes int
 	counted    bool // the ack has a count
 	failed     bool // the ack has that status
@@ -61,11 +65,11 @@ type cycleReader struct {
 
 // ReadCycle reads the body of POST /streams/v1/cycle. It stops with ErrStateTooLarge at the state
 // operation that exceeds the limit.
-func ReadCycle(body []byte) (CycleRequest, Warnings, error) {
+func ReadCycle(body []byte, keys *entry.DigestKeys) (CycleRequest, wire.Warnings, error) {
 	var c cycleReader
-	f := ReadNested(body, cycleNames, c.member)
-	c.req.QueryID, c.req.PartitionID = f.requiredUUID("query_id"), f.requiredUUID("partition_id")
-	c.req.Group = GroupOrDefault(f.Name("consumer_group", KindGroup))
+	f := wire.ReadNested(body, cycleNames, c.member)
+	c.req.QueryID, c.req.PartitionID = requiredUUID(f, "query_id"), requiredUUID(f, "partition_id")
+	c.req.Group = wire.GroupOrDefault(f.Name("consumer_group", wire.KindGroup))
 	c.req.ReleaseLease = f.Bool("release_lease", true)
 	if a := c.req.Ack; a != nil && a.OK && !c.req.ReleaseLease && a.TransactionID == "" && !a.HasOffset {
 		switch {
@@ -79,12 +83,16 @@ func ReadCycle(body []byte) (CycleRequest, Warnings, error) {
 	if c.failed && len(c.req.StateOps)+len(c.req.Sinks) > 0 {
 		f.Fail(f.Errorf(`a cycle whose ack is "failed" cannot have state_ops or push_items, because its batch comes again; use "retry" to store them all the same`))
 	}
-	return c.req, f.Warnings(), f.err
+	// A cycle that writes nothing gets no digest: a filter sends the same one for each message that it drops.
+	if a := c.req.Ack; f.Err() == nil && a != nil && !a.HasOffset && !c.req.ReleaseLease && len(c.req.StateOps)+len(c.req.Sinks) > 0 {
+		c.req.digests = keys.Digests(body)
+	}
+	return c.req, f.Warnings(), f.Err()
 }
 
-func (c *cycleReader) member(p *Parser, name string) (bool, error) {
+func (c *cycleReader) member(p *wire.Parser, name string) (bool, error) {
 	switch {
-	case p.dec.PeekKind() == 'n':
+	case p.Next() == 'n':
 	case name == "state_ops":
 		return true, p.Objects(stateOpNames, &c.element, c.stateOp)
 	case name == "push_items":
@@ -97,8 +105,8 @@ func (c *cycleReader) member(p *Parser, name string) (bool, error) {
 
 func (c *cycleReader) stateOp() error {
 	f := &c.element
-	op := StateOp{Type: clip(f.Text("type")), Key: f.stateKey("key")}
-	if word, ok := MatchWord(op.Type, "upsert", "delete"); ok {
+	op := StateOp{Type: wire.Clip(f.Text("type")), Key: readStateKey(f, "key")}
+	if word, ok := wire.MatchWord(op.Type, "upsert", "delete"); ok {
 		op.Type = word
 		if !f.Given("key") {
 			f.Fail(f.Errorf("missing field `key`: a string is needed"))
@@ -113,38 +121,38 @@ func (c *cycleReader) stateOp() error {
 		op.ExpectedVersion = new(int64(f.Int("expected_version", 0, 0, math.MaxInt)))
 	}
 	c.req.StateOps = append(c.req.StateOps, op)
-	if c.stateBytes += max(len(op.Key)+ExpandedLength(op.Value), MinStateRowBytes); c.stateBytes > MaxStateBytes {
-		f.Fail(ErrStateTooLarge)
+	if c.stateBytes += max(len(op.Key)+wire.ExpandedLength(op.Value), MinStateRowBytes); c.stateBytes > MaxStateBytes {
+		f.Fail(wire.ErrStateTooLarge)
 	}
-	return f.err
+	return f.Err()
 }
 
 func (c *cycleReader) sink() error {
 	f := &c.element
-	item := SinkItem{TxOp: txPush(f, &c.lastPush)}
-	item.MessageID, _ = f.optionalUUID("messageId")
+	item := SinkItem{TxOp: wire.ReadTxPush(f, &c.lastPush)}
+	item.MessageID, _ = f.OptionalUUID("messageId")
 	if item.MessageID != uuid.Nil && item.Push.TransactionID == "" {
 		item.Push.TransactionID = item.MessageID.String()
 	}
 	c.req.Sinks = append(c.req.Sinks, item)
-	return f.err
+	return f.Err()
 }
 
-func (c *cycleReader) ack(p *Parser) error {
+func (c *cycleReader) ack(p *wire.Parser) error {
 	f := &c.element
 	if err := f.Read(p, cycleAckNames, nil); err != nil {
 		return err
 	}
-	item := ackItem(f, &AckItem{})
-	if item.Status == AckDLQ || item.Status == AckUnprocessable {
+	item := wire.ReadAckItem(f, &wire.AckItem{})
+	if item.Status == wire.AckDLQ || item.Status == wire.AckUnprocessable {
 		f.Reject("status", "a cycle stores no dead letter; send %q to /api/v1/ack", item.Status)
 	}
-	c.counted, c.failed = f.Given("count"), item.Status == AckFailed
+	c.counted, c.failed = f.Given("count"), item.Status == wire.AckFailed
 	c.req.Ack = &CycleAck{
-		LeaseID: item.LeaseID, TransactionID: item.TransactionID, OK: item.Status == AckCompleted, HasOffset: item.HasOffset, Offset: item.Offset,
+		LeaseID: item.LeaseID, TransactionID: item.TransactionID, OK: item.Status == wire.AckCompleted, HasOffset: item.HasOffset, Offset: item.Offset,
 		Count: f.Clamped("count", 0, 0, math.MaxInt32),
 	}
-	return f.err
+	return f.Err()
 }
 
 // CycleResponse is the response to a cycle. After a failure, StateOps shows how far it got
@@ -159,7 +167,7 @@ type CycleResponse struct {
 	Ack         *CycleAckResult `json:"ack_result"`
 	Error       string          `json:"error,omitempty"`
 	Code        string          `json:"code,omitempty"`
-	AckCode     AckCode         `json:"ack_code,omitempty"` // if Code says that the ack was rejected
+	AckCode     wire.AckCode    `json:"ack_code,omitempty"` // if Code says that the ack was rejected
 }
 
 // SinkResult reports the messages of a cycle for one partition. Its status is StatusDuplicate if none
