@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/services/internal/schema"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/wire"
 	queensql "github.com/queenmq/queen/sql"
 )
 
@@ -74,7 +75,11 @@ func TestReplacingOptionsResetsOnlyThoseThatTheCallerKnows(t *testing.T) {
 	through := func(call string) func(string) []byte {
 		return func(queue string) []byte { return scan[[]byte](t, db, `SELECT queen.`+call, queue, tenant) }
 	}
-	thisBuild := through(`configure_queue_v3($1, '{"_merge": false}', $2, NULL)`)
+	var known []string
+	for _, option := range wire.QueueOptions() {
+		known = append(known, option.Name)
+	}
+	thisBuild := through(`configure_queue_v3($1, '{}', $2, '{` + strings.Join(known, ",") + `}')`)
 	type options struct{ ExampleSize, LeaseTime, RetryMaxDelay int }
 	type result struct{ Options options }
 	decode := func(doc []byte) (r result) {

@@ -101,7 +101,7 @@ func goTexts(t *testing.T) (texts []string) {
 		for _, path := range paths {
 			text, err := os.ReadFile(path)
 			require.NoError(t, err)
-			runsSQL := sqlPackages.MatchString(path) || filepath.Base(path) == "store.go" || strings.Contains(string(text), `/sqlcall"`)
+			runsSQL := sqlPackages.MatchString(path) || strings.HasPrefix(filepath.Base(path), "store") || strings.Contains(string(text), `/sqlcall"`)
 			if runsSQL && !strings.HasSuffix(path, "_test.go") {
 				texts = append(texts, comment.ReplaceAllString(string(text), ""))
 			}

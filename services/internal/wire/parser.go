@@ -192,6 +192,7 @@ func (p *Parser) wrongKind(want string, kind jsontext.Kind) error {
 	return p.Errorf("%s is allowed here, got %s", want, KindName(kind))
 }
 
+// KindName describes a kind of value for an error message.
 func KindName(kind jsontext.Kind) string {
 	switch kind {
 	case 'n':

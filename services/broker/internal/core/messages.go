@@ -65,7 +65,7 @@ func (s *Messages) Pop(ctx context.Context, call *entry.Call, req deliver.Reques
 }
 
 // ErrNoLabels rejects a pop that names neither a queue, nor a namespace, nor a task.
-var ErrNoLabels = entry.Invalid("namespace or task is required")
+var ErrNoLabels = wire.Invalid("namespace or task is required")
 
 // BeginPop is like Pop, but returns a handle if the pop has to wait, so that it needs no goroutine.
 func (s *Messages) BeginPop(ctx context.Context, call *entry.Call, req deliver.Request) (*deliver.Result, *deliver.Parked, error) {
@@ -143,7 +143,7 @@ func (s *Messages) Isolate(ctx context.Context, call *entry.Call, lease store.Cu
 	}
 	state, err := s.Acks.Isolate(ctx, call.Tenant, lease)
 	if errors.Is(err, store.ErrSeveralMessages) {
-		return "", entry.Invalid("%v; only a single message, such as a suspect, can be isolated", err)
+		return "", wire.Invalid("%v; only a single message, such as a suspect, can be isolated", err)
 	}
 	return state, dbcall.Failed("isolate", err)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // keyOperation is the key of Operation.Name in the audit log.
@@ -206,7 +207,7 @@ func (c *Call) CheckConsumer(ctx context.Context, group string) error {
 	if reserved, err := c.gate.HasSQS(ctx, c.Tenant); !reserved {
 		return dbcall.Failed("group lookup", err)
 	}
-	return Invalid("the consumer group %s is reserved for SQS clients; use the SQS API or another group", group)
+	return wire.Invalid("the consumer group %s is reserved for SQS clients; use the SQS API or another group", group)
 }
 
 // checkConsumers is CheckConsumer for a list, with one lookup at most.

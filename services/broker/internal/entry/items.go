@@ -22,7 +22,7 @@ const MaxPayloadBytes = 190 << 20
 func CheckPayloadSizes[T any](list string, items []T, payload func(*T) []byte) error {
 	for i := range items {
 		if n := len(payload(&items[i])); n > MaxPayloadBytes {
-			return Invalid("%s[%d]: payload: it has %d bytes, and at most %d are allowed", list, i, n, MaxPayloadBytes)
+			return wire.Invalid("%s[%d]: payload: it has %d bytes, and at most %d are allowed", list, i, n, MaxPayloadBytes)
 		}
 	}
 	return nil
@@ -95,12 +95,12 @@ func admit[T any](ctx context.Context, c *Call, op *Operation, list string, item
 		c.Request.Shrink(len(items)) // the reservation was made before their number was known
 		return nil
 	case len(items) > wire.MaxElements:
-		return Invalid("%s: at most %d elements are allowed", list, wire.MaxElements)
+		return wire.Invalid("%s: at most %d elements are allowed", list, wire.MaxElements)
 	}
 	for i := range items {
 		n, err := check(&items[i])
 		if err != nil {
-			return Invalid("%s[%d]: %v", list, i, err)
+			return wire.Invalid("%s[%d]: %v", list, i, err)
 		}
 		size.Count, size.Bytes = size.Count+1, size.Bytes+int64(n)
 	}
@@ -109,10 +109,10 @@ func admit[T any](ctx context.Context, c *Call, op *Operation, list string, item
 
 func checkPush(item *wire.PushItem) (size int, err error) {
 	if item.Queue == "" {
-		return 0, Invalid("queue: a name of 1 to %d characters is needed", wire.MaxQueueNameChars)
+		return 0, wire.Invalid("queue: a name of 1 to %d characters is needed", wire.MaxQueueNameChars)
 	}
 	if err := wire.CheckPayload(item.Payload); err != nil {
-		return 0, Invalid("payload: %v", err)
+		return 0, wire.Invalid("payload: %v", err)
 	}
 	if item.Headers, err = headers.Parse(item.Headers); err != nil {
 		return 0, err
@@ -130,13 +130,13 @@ func checkAck(item *wire.AckItem) (size int, err error) {
 	item.Error = strings.ToValidUTF8(strings.ReplaceAll(item.Error[:min(len(item.Error), wire.MaxErrorBytes)], "\x00", ""), "")
 	switch {
 	case !slices.Contains(ackStatuses, item.Status):
-		return 0, Invalid("status: one of %s is allowed", strings.Join(ackStatuses, ", "))
+		return 0, wire.Invalid("status: one of %s is allowed", strings.Join(ackStatuses, ", "))
 	case item.Offset < 0:
-		return 0, Invalid("offset: a whole number from 0 is allowed")
+		return 0, wire.Invalid("offset: a whole number from 0 is allowed")
 	case item.DelayMs < 0, item.DelayMs > wire.MaxAckDelayMs:
-		return 0, Invalid("delayMs: a whole number from 0 to %d is allowed", wire.MaxAckDelayMs)
+		return 0, wire.Invalid("delayMs: a whole number from 0 to %d is allowed", wire.MaxAckDelayMs)
 	case item.HasDelay && item.Status != wire.AckFailed && item.Status != wire.AckRetry:
-		return 0, Invalid("delayMs: a delay is allowed only with the status %q or %q", wire.AckFailed, wire.AckRetry)
+		return 0, wire.Invalid("delayMs: a delay is allowed only with the status %q or %q", wire.AckFailed, wire.AckRetry)
 	}
 	return len(item.TransactionID) + len(item.PartitionID) + len(item.LeaseID) + len(item.Group) + len(item.Error), cmp.Or(
 		wire.CheckName(wire.KindTransactionID, item.TransactionID), wire.CheckName(wire.KindLease, item.LeaseID), wire.CheckName(wire.KindGroup, item.Group))
@@ -173,7 +173,7 @@ func readPop(q *wire.PopQuery, defaults wire.PopDefaults) (wire.PopQuery, error)
 	}
 	pop, err := wire.ReadPop(values, defaults)
 	if err == nil && len(pop.Warnings) > 0 {
-		err = Invalid("%s", pop.Warnings)
+		err = wire.Invalid("%s", pop.Warnings)
 	}
 	return pop.Query, err
 }
@@ -185,15 +185,15 @@ func (c *Call) AdmitFetch(req *wire.Fetch) error {
 	case err != nil, c.Parsed:
 		return err
 	case len(req.Entries) > wire.FetchEntriesMax:
-		return Invalid("entries: at most %d are allowed", wire.FetchEntriesMax)
+		return wire.Invalid("entries: at most %d are allowed", wire.FetchEntriesMax)
 	}
 	for i := range req.Entries {
 		e := &req.Entries[i]
 		if err := CheckNames(e.Queue, e.Partition, ""); err != nil {
-			return Invalid("entries[%d]: %v", i, err)
+			return wire.Invalid("entries[%d]: %v", i, err)
 		}
 		if e.Offset < 0 || e.MaxBytes < 0 {
-			return Invalid("entries[%d]: offset and maxBytes must each be a whole number from 0", i)
+			return wire.Invalid("entries[%d]: offset and maxBytes must each be a whole number from 0", i)
 		}
 		e.Partition, e.MaxBytes = cmp.Or(e.Partition, wire.DefaultPartition), min(cmp.Or(e.MaxBytes, wire.FetchBytesDefault), wire.FetchBytesMax)
 	}

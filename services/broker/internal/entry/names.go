@@ -16,11 +16,6 @@ import (
 // MaxKeyBytes limits the key of a timer or a schedule.
 const MaxKeyBytes = 1024
 
-// Invalid returns the *wire.Error for a malformed request. Its text is meant for the client.
-func Invalid(format string, args ...any) error {
-	return &wire.Error{Text: fmt.Sprintf(format, args...)}
-}
-
 // CheckNames validates the names that a call refers to. Each may be empty.
 func CheckNames(queue, partition, group string) error {
 	return cmp.Or(wire.CheckName(wire.KindQueue, queue), wire.CheckName(wire.KindPartition, partition), wire.CheckName(wire.KindGroup, group))

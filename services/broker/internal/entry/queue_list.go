@@ -161,7 +161,7 @@ func (c *Caller) checkOperations(ops []byte, member string, check func(string) e
 		return nil
 	}
 	var r OpReader
-	r.Reset(ops, func(err error) error { return Invalid("operations: %v", err) })
+	r.Reset(ops, func(err error) error { return wire.Invalid("operations: %v", err) })
 	return r.Elements(func() error {
 		if r.Next() != '{' {
 			_, err := r.Value()
@@ -174,7 +174,7 @@ func (c *Caller) checkOperations(ops []byte, member string, check func(string) e
 			}
 			text, err := jsontext.AppendUnquote(nil, value)
 			if err != nil {
-				return Invalid("operations: %s must be a string", member)
+				return wire.Invalid("operations: %s must be a string", member)
 			}
 			return check(string(text))
 		})

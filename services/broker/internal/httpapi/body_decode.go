@@ -15,9 +15,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // The supported content codings.
@@ -162,7 +162,7 @@ func (d decompressor) Read(p []byte) (int, error) {
 }
 
 func damaged(coding string, cause error) error {
-	return entry.Invalid("Content-Encoding is %s, but the body is not a complete %s stream (%v)", coding, coding, cause)
+	return wire.Invalid("Content-Encoding is %s, but the body is not a complete %s stream (%v)", coding, coding, cause)
 }
 
 // fromUTF16 fills the body from text that begins with a byte order mark.
@@ -185,7 +185,7 @@ func (b *Body) fromUTF16(ctx context.Context, sent []byte, order binary.ByteOrde
 func eachUTF16(text []byte, order binary.ByteOrder, use func(rune)) error {
 	const unit = 2
 	if len(text)%unit != 0 {
-		return entry.Invalid("the body begins with a UTF-16 byte order mark, but has an odd number of bytes")
+		return wire.Invalid("the body begins with a UTF-16 byte order mark, but has an odd number of bytes")
 	}
 	for at := unit; at < len(text); at += unit {
 		r := rune(order.Uint16(text[at:]))
@@ -195,7 +195,7 @@ func eachUTF16(text []byte, order binary.ByteOrder, use func(rune)) error {
 				low = rune(order.Uint16(text[at+unit:]))
 			}
 			if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
-				return entry.Invalid("the body is not valid UTF-16: unpaired surrogate at byte %d", at)
+				return wire.Invalid("the body is not valid UTF-16: unpaired surrogate at byte %d", at)
 			}
 			at += unit
 		}

@@ -24,7 +24,7 @@ const (
 func (c *Exchange) Query() (url.Values, error) {
 	q, err := url.ParseQuery(c.Request().URL.RawQuery)
 	if err != nil {
-		return nil, entry.Invalid("bad query: %s", strings.TrimPrefix(err.Error(), "invalid "))
+		return nil, wire.Invalid("bad query: %s", strings.TrimPrefix(err.Error(), "invalid "))
 	}
 	return q, nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -83,10 +82,10 @@ func DecodeName(raw, kind string) (string, error) {
 func Unescape(raw, kind string) (string, error) {
 	decoded, err := url.PathUnescape(raw)
 	if err != nil {
-		return "", entry.Invalid("bad %s in the path: %v", kind, err)
+		return "", wire.Invalid("bad %s in the path: %v", kind, err)
 	}
 	if len(decoded) > wire.MaxTextBytes {
-		return "", entry.Invalid("bad %s in the path: no text may have more than %d bytes", kind, wire.MaxTextBytes)
+		return "", wire.Invalid("bad %s in the path: no text may have more than %d bytes", kind, wire.MaxTextBytes)
 	}
 	return decoded, nil
 }
@@ -95,7 +94,7 @@ func Unescape(raw, kind string) (string, error) {
 func PathGroup(c *Exchange) (string, error) {
 	group, err := PathName(c, "group", wire.KindGroup)
 	if err == nil && group == "" {
-		err = entry.Invalid("consumerGroup: missing in the path")
+		err = wire.Invalid("consumerGroup: missing in the path")
 	}
 	return group, err
 }
@@ -161,7 +160,7 @@ func UnsupportedCondition(c *Exchange) string {
 func RejectingCondition(h Handler) Handler {
 	return func(c *Exchange) error {
 		if problem := UnsupportedCondition(c); problem != "" {
-			return entry.Invalid("%s", problem)
+			return wire.Invalid("%s", problem)
 		}
 		return h(c)
 	}

@@ -46,7 +46,7 @@ func (a *Routes) Register() {
 // successful responses.
 func (a *Routes) transaction(c *httpapi.Exchange) error {
 	if problem := cmp.Or(httpapi.UnsupportedCondition(c), httpapi.UnwantedQuery(c)); problem != "" {
-		return rejectTransaction(c, entry.Invalid("%s", problem))
+		return rejectTransaction(c, wire.Invalid("%s", problem))
 	}
 	carried := a.TraceContext(c)
 	body, err := c.ItemsBody(carried.Size())

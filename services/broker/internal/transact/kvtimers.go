@@ -145,7 +145,7 @@ func (s *Service) decline(err error) (wire.TxResponse, error) {
 	case entry.CodeTimerHorizon:
 		return s.rejection(wire.ReasonTimerHorizon, text)
 	case entry.CodeKVBadRequest, entry.CodeTimersBadRequest:
-		return wire.TxResponse{}, entry.Invalid("%s", text)
+		return wire.TxResponse{}, wire.Invalid("%s", text)
 	}
 	return wire.TxResponse{}, rejection
 }

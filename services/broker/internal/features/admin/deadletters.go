@@ -52,7 +52,7 @@ func enterFilter(call *entry.Call, op *entry.Operation, f *store.DLQFilter) erro
 	f.Scope = call.Scope()
 	_, err := enter(call, op, Scope{Queue: f.Queue, Group: f.ConsumerGroup, Partition: f.Partition})
 	if err == nil && f.Queue == "" {
-		return entry.Invalid("queue: a name is needed")
+		return wire.Invalid("queue: a name is needed")
 	}
 	return err
 }
@@ -64,7 +64,7 @@ func (s *Service) DeleteDeadLetter(ctx context.Context, call *entry.Call, id str
 	}
 	parsed, err := uuid.Parse(id)
 	if err != nil {
-		return 0, entry.Invalid("id: the id of a dead letter is a UUID")
+		return 0, wire.Invalid("id: the id of a dead letter is a UUID")
 	}
 	if err := call.CheckIDs(ctx, parsed); err != nil {
 		return 0, err
@@ -165,7 +165,7 @@ func (s *Service) replay(
 	case err != nil || !found:
 		return out, cmp.Or(err, ErrNoDeadLetter)
 	case out.Letter.Group == store.TimerGroup:
-		return out, entry.Invalid("a dead letter of a timer is not replayed: schedule the timer again, and delete the letter")
+		return out, wire.Invalid("a dead letter of a timer is not replayed: schedule the timer again, and delete the letter")
 	}
 	out.Tenant, out.ProducerSub = call.Tenant, call.Subject
 	out.Queue, out.Partition = cmp.Or(to.Queue, out.Letter.Queue), cmp.Or(to.Partition, out.Letter.Partition)

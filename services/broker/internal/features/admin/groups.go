@@ -139,10 +139,10 @@ func enterSeek(call *entry.Call, scope Scope, seek Seek, wholeQueue bool) (at Te
 	case err != nil:
 		return at, to, err
 	case byOffset && wholeQueue:
-		return at, to, entry.Invalid("an offset belongs to one partition: send it to .../partitions/{partition}/seek; " +
+		return at, to, wire.Invalid("an offset belongs to one partition: send it to .../partitions/{partition}/seek; " +
 			"a seek in a whole queue takes toEnd, toStart or timestamp")
 	case byTime && seek.ToStart, byOffset && (byTime || seek.ToStart || *seek.Offset < 0), seek.Timestamp != "" && !isTime:
-		return at, to, entry.Invalid(SeekTargets)
+		return at, to, wire.Invalid(SeekTargets)
 	case seek.ToEnd:
 		return at, SeekTo{End: true}, nil
 	}
@@ -157,7 +157,7 @@ func (s *Service) Pause(ctx context.Context, call *entry.Call, scope Scope, unti
 	case err != nil:
 		return Changed{}, err
 	case !call.Parsed && !until.IsZero() && time.Until(until) <= 0:
-		return Changed{}, entry.Invalid("until: must be in the future")
+		return Changed{}, wire.Invalid("until: must be in the future")
 	}
 	return s.change(ctx, "pause", at, func(ctx context.Context) (json.RawMessage, error) { return s.deps.Groups.Pause(ctx, at, until) })
 }

@@ -208,7 +208,7 @@ func (a *Routes) onPartition(c *httpapi.Exchange, at Scope) (err error) {
 		return err
 	}
 	if at.Partition == "" && path[slash+1:] != "seek" { // it would mean the whole group; a seek gets 404
-		return entry.Invalid("partition: missing in the path")
+		return wire.Invalid("partition: missing in the path")
 	}
 	return action(c, at)
 }

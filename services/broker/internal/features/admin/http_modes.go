@@ -163,7 +163,7 @@ func (a *Routes) getSwitches(c *httpapi.Exchange) error {
 // setSwitches handles POST /api/v1/system/kv-timers.
 func (a *Routes) setSwitches(c *httpapi.Exchange) error {
 	if problem := httpapi.UnsupportedCondition(c); problem != "" {
-		return entry.Invalid("%s", problem)
+		return wire.Invalid("%s", problem)
 	}
 	change, err := httpapi.Parse(c, ReadSwitchChange)
 	if err != nil {

@@ -69,7 +69,7 @@ func (s *Service) SetLimits(ctx context.Context, call *entry.Call, scope Scope, 
 	case err != nil:
 		return Changed{}, err
 	case at.Group == store.SQSGroup:
-		return Changed{}, entry.Invalid("consumerGroup: " + store.SQSGroup + " cannot have limits, which apply to pops and webhooks but not to the SQS API")
+		return Changed{}, wire.Invalid("consumerGroup: " + store.SQSGroup + " cannot have limits, which apply to pops and webhooks but not to the SQS API")
 	}
 	doc, err := entry.InSlot(ctx, s.deps.Slots, "change of limits", func(ctx context.Context) (json.RawMessage, error) {
 		return sqlcall.For(s.deps.DB, at.Tenant).Confirmed().JSON(ctx, "set limits",

@@ -44,7 +44,7 @@ func (s *Service) Configure(ctx context.Context, call *entry.Call, req wire.Conf
 func readOptions(options json.RawMessage) (json.RawMessage, error) {
 	body, err := json.Marshal(map[string]any{wire.KindQueue: "", "options": options})
 	if err != nil {
-		return nil, entry.Invalid("options: a JSON object is needed")
+		return nil, wire.Invalid("options: a JSON object is needed")
 	}
 	req, _, err := wire.ReadConfigure(body)
 	return req.Options, err

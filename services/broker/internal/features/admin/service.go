@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Announcer tells the caches of all brokers about committed changes.
@@ -87,7 +88,7 @@ func enter(call *entry.Call, op *entry.Operation, at Scope) (TenantScope, error)
 func enterGroup(call *entry.Call, op *entry.Operation, at Scope) (TenantScope, error) {
 	scope, err := enter(call, op, at)
 	if err == nil && at.Group == "" {
-		err = entry.Invalid("consumerGroup: a name is needed")
+		err = wire.Invalid("consumerGroup: a name is needed")
 	}
 	return scope, err
 }

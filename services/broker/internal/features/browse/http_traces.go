@@ -50,7 +50,7 @@ func (a *Routes) recordTrace(c *httpapi.Exchange) error {
 	}
 	partition, err := queues.ParsePartitionID(t.PartitionID)
 	if err != nil {
-		return entry.Invalid("partitionId: the UUID that a popped message carries is needed")
+		return wire.Invalid("partitionId: the UUID that a popped message carries is needed")
 	}
 	if err := c.Call.CheckIDs(c.Ctx(), partition); err != nil {
 		return err
@@ -93,7 +93,7 @@ func (a *Routes) tracesByName(c *httpapi.Exchange, p *wire.Fields) error {
 		return err
 	}
 	if problem := entry.TextProblem(traceName); problem != "" {
-		return entry.Invalid("%s: %s", kindTraceName, problem)
+		return wire.Invalid("%s: %s", kindTraceName, problem)
 	}
 	page, err := tracePage(p, tracesLimitDefault)
 	if err != nil {

@@ -88,7 +88,7 @@ var (
 	grouped = seriesFilter{[]string{"groupBy"}, func(p *wire.Fields, f *TimeseriesFilter) {
 		var known bool
 		if f.GroupBy, known = wire.MatchWord(p.Text("groupBy"), "namespace", "task", "queue"); !known && p.Given("groupBy") {
-			p.Fail(entry.Invalid("bad groupBy"))
+			p.Fail(wire.Invalid("bad groupBy"))
 		}
 	}}
 )
@@ -201,7 +201,7 @@ const (
 func (a *Routes) dlqSignatures(c *httpapi.Exchange, p *wire.Fields) error {
 	f := SignatureFilter{Queue: p.Name("queue", wire.KindQueue), Limit: p.Clamped("limit", signaturesDefault, 1, signaturesMax)}
 	if f.Queue == "" {
-		p.Fail(entry.Invalid("queue required"))
+		p.Fail(wire.Invalid("queue required"))
 	}
 	if err := cmp.Or(p.Err(), c.Call.CheckQueues(f.Queue)); err != nil {
 		return err

@@ -108,5 +108,5 @@ func nativeError(err error) error {
 	case rejected.Code == ServiceUnavailable, rejected.Code == QueueNameExists: // another request came first
 		return &entry.Error{Kind: entry.KindUnavailable, Text: "other requests are changing the queue; try again"}
 	}
-	return entry.Invalid("%s", rejected.Message)
+	return wire.Invalid("%s", rejected.Message)
 }

@@ -113,7 +113,7 @@ func (a *Routes) streamState(c *httpapi.Exchange) error {
 // streamCycle handles POST /streams/v1/cycle.
 func (a *Routes) streamCycle(c *httpapi.Exchange) error {
 	if problem := httpapi.UnsupportedCondition(c); problem != "" {
-		return rejectStreamRequest(c, entry.Invalid("%s", problem), streamRejection{})
+		return rejectStreamRequest(c, wire.Invalid("%s", problem), streamRejection{})
 	}
 	body, err := c.ItemsBody(0)
 	if err != nil {

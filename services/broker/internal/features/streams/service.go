@@ -56,7 +56,7 @@ func (s *Service) failure(err error) error {
 	case err == nil, errors.Is(err, limits.ErrOverloaded), sqlcall.Suspended(err):
 		return err
 	case sqlcall.UnstorableJSON(err):
-		return entry.Invalid(
+		return wire.Invalid(
 			`%s; state may hold any JSON except \u0000, unpaired surrogates and numbers beyond PostgreSQL's range`, dbcall.ErrorText(err))
 	}
 	s.Counters.DatabaseFailed()

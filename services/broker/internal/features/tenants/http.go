@@ -39,7 +39,7 @@ func pathTenant(c *httpapi.Exchange) (uuid.UUID, error) {
 	text, err := httpapi.Unescape(c.Param("tenant"), "tenant")
 	tenant, ok := auth.ParseTenant(text)
 	if err == nil && !ok {
-		err = entry.Invalid("bad tenant in the path: a UUID with hyphens is needed, and neither all zeros nor the one reserved for deleted queues")
+		err = wire.Invalid("bad tenant in the path: a UUID with hyphens is needed, and neither all zeros nor the one reserved for deleted queues")
 	}
 	return tenant, err
 }

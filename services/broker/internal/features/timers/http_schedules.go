@@ -107,7 +107,7 @@ func scheduleNames(c *httpapi.Exchange) (queue, key string, err error) {
 	}
 	key, err = url.PathUnescape(c.Param("*"))
 	if err != nil || entry.KeyProblem(key) != "" {
-		return "", "", entry.Invalid("key: 1 to %d bytes of UTF-8 without NUL are allowed after the queue in the path", entry.MaxKeyBytes)
+		return "", "", wire.Invalid("key: 1 to %d bytes of UTF-8 without NUL are allowed after the queue in the path", entry.MaxKeyBytes)
 	}
 	return queue, key, nil
 }
@@ -115,7 +115,7 @@ func scheduleNames(c *httpapi.Exchange) (queue, key string, err error) {
 func scheduleQueue(c *httpapi.Exchange) (string, error) {
 	queue, err := url.PathUnescape(c.Param("queue"))
 	if err != nil || queue == "" {
-		return "", entry.Invalid("queue: missing or badly escaped in the path")
+		return "", wire.Invalid("queue: missing or badly escaped in the path")
 	}
 	return queue, wire.CheckName(wire.KindQueue, queue)
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/broker/internal/core"
-	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/internal/cron"
@@ -85,7 +84,7 @@ func (s *Schedules) validate(in ScheduleRequest) (v validated, err error) {
 }
 
 func badMember(name string, err error) error {
-	return entry.Invalid("%s: %v", name, err)
+	return wire.Invalid("%s: %v", name, err)
 }
 
 // write stores a schedule. It tries again if the database knows better whether the queue encrypts, or

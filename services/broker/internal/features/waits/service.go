@@ -17,6 +17,7 @@ import (
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/telemetry"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // The states with which a wait ends.
@@ -39,7 +40,7 @@ const (
 var (
 	errNoQueue     = &entry.Error{Kind: entry.KindNotFound, Text: "Queue not found"}
 	errNoPartition = &entry.Error{Kind: entry.KindNotFound, Text: "Partition not found"}
-	errTooMany     = entry.Invalid("the group has messages in more than 1000000 partitions; wait for single partitions, or watch the depth of the queue")
+	errTooMany     = wire.Invalid("the group has messages in more than 1000000 partitions; wait for single partitions, or watch the depth of the queue")
 )
 
 // Request says what to wait for. Without a partition or its id, that is all that the queue holds.
@@ -76,7 +77,7 @@ func (s *Service) Wait(ctx context.Context, call *entry.Call, req Request) (stat
 		return "", err
 	}
 	if req.Group == store.SQSGroup {
-		return "", entry.Invalid("consumerGroup: " + store.SQSGroup + " completes messages in any order, so nothing can wait for it")
+		return "", wire.Invalid("consumerGroup: " + store.SQSGroup + " completes messages in any order, so nothing can wait for it")
 	}
 	if req.PartitionID != nil {
 		if err := call.CheckIDs(ctx, *req.PartitionID); err != nil {

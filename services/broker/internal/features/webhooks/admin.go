@@ -114,10 +114,10 @@ func (a *Admin) checkPut(group string, r *PutRequest) error {
 	case !a.Enabled():
 		return ErrDisabled
 	case slices.Contains(reservedGroups, group):
-		return entry.Invalid("consumerGroup: %s is reserved; any name is allowed but %s", group, strings.Join(reservedGroups, ", "))
+		return wire.Invalid("consumerGroup: %s is reserved; any name is allowed but %s", group, strings.Join(reservedGroups, ", "))
 	}
 	if err := a.deps.Sender.checkURL(r.url); err != nil {
-		return entry.Invalid("url: %v", err)
+		return wire.Invalid("url: %v", err)
 	}
 	return nil
 }
@@ -197,7 +197,7 @@ func enterWebhook(call *entry.Call, op *entry.Operation, queue, group string) (K
 		return Key{}, err
 	}
 	if queue == "" || group == "" {
-		return Key{}, entry.Invalid("a webhook needs the names of a queue and a consumer group")
+		return Key{}, wire.Invalid("a webhook needs the names of a queue and a consumer group")
 	}
 	call.Note(slog.String(logging.KeyQueue, queue), slog.String(logging.KeyGroup, group))
 	return Key{Tenant: call.Tenant, Queue: queue, Group: group}, nil

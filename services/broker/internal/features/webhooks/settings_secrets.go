@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/internal/envelope"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -94,12 +93,12 @@ func (r *PutRequest) mergeHeaders(stored map[string]string) (map[string]string, 
 		if given := r.headers[name]; given != nil {
 			value = strings.Trim(*given, " \t")
 		} else if !found {
-			return nil, entry.Invalid("headers: %.80q has no stored value to keep; give an object of names and values", name)
+			return nil, wire.Invalid("headers: %.80q has no stored value to keep; give an object of names and values", name)
 		}
 		merged[name], size = value, size+len(name)+len(value)
 	}
 	if size > maxFixedHeaderBytes {
-		return nil, entry.Invalid("headers: at most %d bytes of names and values are allowed", maxFixedHeaderBytes)
+		return nil, wire.Invalid("headers: at most %d bytes of names and values are allowed", maxFixedHeaderBytes)
 	}
 	return merged, nil
 }
