@@ -30,7 +30,7 @@ type openAck struct {
 func setupOpenAck(t *testing.T, offsets ...int64) *openAck {
 	t.Helper()
 	b := &openAck{popBench: setupPop(t), freeName: "a", busyName: "b"}
-	b.free, b.busy = b.queued(segment("q", "a", 0, 1, 2, 3)).PartitionID, b.queued(segment("q", "b", 0, 1, 2, 3)).PartitionID
+	b.free, b.busy = b.Queued(segment("q", "a", 0, 1, 2, 3)).PartitionID, b.Queued(segment("q", "b", 0, 1, 2, 3)).PartitionID
 	if bytes.Compare(b.free[:], b.busy[:]) > 0 {
 		b.free, b.busy, b.freeName, b.busyName = b.busy, b.free, "b", "a"
 	}
@@ -51,12 +51,12 @@ func TestAnOpenApplicationAckDelaysNoOtherCall(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, ctx, tenant := setupOpenAck(t, offsets...), t.Context(), store.DefaultTenant()
-			b.queued(segment("q", b.busyName, 4))
+			b.Queued(segment("q", b.busyName, 4))
 			require.Len(t, b.specific("q", b.busyName, popArgs("first contact", 1)), 1)
 			require.Len(t, b.wildcard("q", popArgs("seeded", 1)), 1)
 			require.NoError(t, failure(b.store.SeekStep(ctx, tenant, "q", "seeded", toEnd, admin.GroupStep{})))
 			require.NoError(t, failure(b.store.DeleteGroupStep(ctx, tenant, "q", "seeded", true, admin.GroupStep{})))
-			b.exec(`UPDATE queen.consumer_groups_metadata SET seed_page = $1, seed_from = 'epoch' WHERE consumer_group = 'g'`, int(b.busy[0]))
+			b.Exec(`UPDATE queen.consumer_groups_metadata SET seed_page = $1, seed_from = 'epoch' WHERE consumer_group = 'g'`, int(b.busy[0]))
 			require.NoError(t, failure(b.store.SeedNext(ctx)))
 			require.NoError(t, failure(b.store.RefreshStatsNow(ctx)))
 			b.configure("q", `{"retryLimit": 5}`, true)
@@ -75,10 +75,10 @@ func TestAnOpenApplicationAckDelaysNoOtherCall(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, []store.BatchOutcome{{}, {Committed: true}}, shared)
 
-			b.exec(`SELECT queen.log_retention_step_v1($1, now() + interval '1 hour', NULL, 100)`, b.busy)
-			b.exec(`SELECT queen.log_txns_purge_step_v1($1, now() + interval '1 hour', 100)`, b.busy)
-			b.exec(`SELECT queen.log_partition_cleanup_step_v1(now() + interval '1 hour', 100)`)
-			require.Zero(t, b.count(`SELECT count(*) FROM queen.log_segments WHERE partition_id = $1`, b.busy))
+			b.Exec(`SELECT queen.log_retention_step_v1($1, now() + interval '1 hour', NULL, 100)`, b.busy)
+			b.Exec(`SELECT queen.log_txns_purge_step_v1($1, now() + interval '1 hour', 100)`, b.busy)
+			b.Exec(`SELECT queen.log_partition_cleanup_step_v1(now() + interval '1 hour', 100)`)
+			require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_segments WHERE partition_id = $1`, b.busy))
 			require.NoError(t, b.tx.Commit(ctx))
 			require.Equal(t, finished(1, 2), b.state(b.busy, group))
 		})
@@ -120,7 +120,7 @@ func TestHotlistUnleasedSeesAnApplicationAckAtItsCommit(t *testing.T) {
 // writers returns the calls that push to the partition free and then acknowledge busy.
 func (b *openAck) writers(wait time.Duration) map[string]func(context.Context) error {
 	var query uuid.UUID
-	b.one([]any{&query}, `INSERT INTO queen_streams.queries (name, source_queue, config_hash) VALUES ('s', 'q', 'h') RETURNING id`)
+	b.One([]any{&query}, `INSERT INTO queen_streams.queries (name, source_queue, config_hash) VALUES ('s', 'q', 'h') RETURNING id`)
 	tenant := store.DefaultTenant()
 	return map[string]func(context.Context) error{
 		"transaction": func(ctx context.Context) error {
@@ -196,9 +196,9 @@ func TestOperatorsReleaseTheirLocksWhileAnApplicationAckIsOpen(t *testing.T) {
 			var call errgroup.Group
 			call.Go(func() error { return operate(ctx, calls.New(b.db), b.busyName) })
 			b.waiting(1)
-			b.queued(segment("q", b.freeName, 4))
-			b.queued(segment("q", b.busyName, 4))
-			b.exec(applicationAck, b.free, group, "w-g", 1)
+			b.Queued(segment("q", b.freeName, 4))
+			b.Queued(segment("q", b.busyName, 4))
+			b.Exec(applicationAck, b.free, group, "w-g", 1)
 			require.NoError(t, failure(b.store.Pause(ctx, admin.TenantScope{Tenant: tenant, Queue: "q", Group: group}, time.Time{})))
 			require.NoError(t, b.tx.Commit(ctx))
 			require.NoError(t, call.Wait())

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 const applicationAck = `SELECT queen.ack(partition_id => $1, consumer_group => $2, lease_id => $3, "offset" => $4)`
@@ -47,11 +48,11 @@ func TestApplicationAckRejects(t *testing.T) {
 		b.leased(pid, name, "w", 0, 4)
 	}
 	b.expireLease(pid, "expired")
-	b.exec(`UPDATE queen.log_consumers SET conflated = TRUE WHERE consumer_group = 'conflated'`)
-	b.exec(`UPDATE queen.log_consumers SET halted_offset = 1, worker_id = NULL, batch_end = NULL, lease_expires_at = NULL WHERE consumer_group = 'halted'`)
+	b.Exec(`UPDATE queen.log_consumers SET conflated = TRUE WHERE consumer_group = 'conflated'`)
+	b.Exec(`UPDATE queen.log_consumers SET halted_offset = 1, worker_id = NULL, batch_end = NULL, lease_expires_at = NULL WHERE consumer_group = 'halted'`)
 	foreign := segment("q", "p", 0, 1)
 	foreign.Tenant = uuid.New()
-	theirs := b.queued(foreign).PartitionID
+	theirs := b.Queued(foreign).PartitionID
 	b.leased(theirs, group, "w", -1, 1)
 
 	outer := b.application(pgx.ReadCommitted)
@@ -99,7 +100,7 @@ func TestApplicationAckFollowsItsTransaction(t *testing.T) {
 
 		tx = b.application(level)
 		require.Empty(t, b.ackIn(tx, pid, name, "w", 1))
-		b.queued(fresh("q", "p", 1)) // changes the partition row, which the second call locks
+		b.Queued(sqltest.Fresh("q", "p", 1)) // changes the partition row, which the second call locks
 		require.Empty(t, b.ackIn(tx, pid, name, "w", 3))
 		require.NoError(t, tx.Commit(ctx))
 		require.Equal(t, held(3, 13, 0), b.state(pid, name))
@@ -134,10 +135,10 @@ func TestApplicationAckKeepsTheRetriesOfLaterMessages(t *testing.T) {
 	b := setup(t)
 	pid := b.partition()
 	b.leased(pid, group, "w", 0, 4)
-	b.exec(`UPDATE queen.log_consumers SET batch_retry_count = 3, retry_counts = '{"1": 3, "3": 2}'`)
-	b.exec(applicationAck, pid, group, "w", 2)
+	b.Exec(`UPDATE queen.log_consumers SET batch_retry_count = 3, retry_counts = '{"1": 3, "3": 2}'`)
+	b.Exec(applicationAck, pid, group, "w", 2)
 	require.Equal(t, held(2, 12, 2), b.state(pid, group))
-	b.exec(applicationAck, pid, group, "w", 3)
+	b.Exec(applicationAck, pid, group, "w", 3)
 	require.Equal(t, held(3, 13, 0), b.state(pid, group))
 }
 
@@ -150,10 +151,10 @@ func TestApplicationAcksOfConcurrentTransactions(t *testing.T) {
 	b.leased(pid, "b", "w", 0, 4)
 	_, err := old.Exec(ctx, `SELECT 1`)
 	require.NoError(t, err)
-	b.exec(`UPDATE queen.log_consumers SET worker_id = 'w'`)
+	b.Exec(`UPDATE queen.log_consumers SET worker_id = 'w'`)
 	require.Equal(t, "40001", b.ackIn(old, pid, "a", "w", 4), "a snapshot from before the pop is worth a retry")
 
-	b.exec(`ANALYZE queen.log_consumers`)
+	b.Exec(`ANALYZE queen.log_consumers`)
 	one, two := b.application(pgx.Serializable), b.application(pgx.Serializable)
 	require.Empty(t, b.ackIn(one, pid, "a", "w", 4))
 	require.Empty(t, b.ackIn(two, pid, "b", "w", 4))

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // locked holds the cursor of a group in a transaction until it is released.
@@ -44,7 +45,7 @@ func (b *bench) holding(statement string, args ...any) (release func()) {
 func (b *bench) waiting(n int64) {
 	b.t.Helper()
 	require.Eventually(b.t, func() bool {
-		return b.count(`SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`) >= n
+		return b.Count(`SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`) >= n
 	}, 20*time.Second, 5*time.Millisecond)
 }
 
@@ -86,11 +87,11 @@ func TestWholeBatchesAreCommittedOnlyAsLeased(t *testing.T) {
 		rows = append(rows, c.row)
 		b.leased(pid, c.name, "w", 0, 4)
 		if c.change != "" {
-			b.exec(`UPDATE queen.log_consumers SET `+c.change+` WHERE consumer_group = $1`, c.name)
+			b.Exec(`UPDATE queen.log_consumers SET `+c.change+` WHERE consumer_group = $1`, c.name)
 		}
 	}
 	versions := func() (byGroup map[string]string) {
-		b.one([]any{&byGroup}, `SELECT jsonb_object_agg(consumer_group, xmin::text) FROM queen.log_consumers`)
+		b.One([]any{&byGroup}, `SELECT jsonb_object_agg(consumer_group, xmin::text) FROM queen.log_consumers`)
 		return byGroup
 	}
 	before := versions()
@@ -152,7 +153,7 @@ func TestCursor(t *testing.T) {
 func TestLeasesAreFoundAndRenewedByTheirCursors(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	p, r := b.partition(), b.queued(segment("q", "r", 1, 2)).PartitionID
+	p, r := b.partition(), b.Queued(segment("q", "r", 1, 2)).PartitionID
 	b.leased(p, "a", "w", 0, 4)
 	b.leased(r, "a", "w", -1, 1)
 	b.leased(r, "b", "x", -1, 1)
@@ -191,7 +192,7 @@ func TestLeasesAreFoundAndRenewedByTheirCursors(t *testing.T) {
 // seconds returns the remaining time of a lease.
 func (b *bench) seconds(pid uuid.UUID, group string) (left float64) {
 	b.t.Helper()
-	b.one([]any{&left}, `SELECT extract(epoch FROM lease_expires_at - now())::float8 FROM queen.log_consumers
+	b.One([]any{&left}, `SELECT extract(epoch FROM lease_expires_at - now())::float8 FROM queen.log_consumers
 		WHERE partition_id = $1 AND consumer_group = $2`, pid, group)
 	return left
 }
@@ -202,7 +203,7 @@ func TestALeaseAndItsAckAreHotUpdates(t *testing.T) {
 	b := setup(t)
 	const rounds = 20
 	for i := range rounds {
-		b.queued(fresh("q", "p", 1+i%2))
+		b.Queued(sqltest.Fresh("q", "p", 1+i%2))
 	}
 	var updated, hot int64
 	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
@@ -226,7 +227,7 @@ func TestALeaseAndItsAckAreHotUpdates(t *testing.T) {
 	// Old row versions cannot be pruned within one transaction, so a page fills up and a few
 	// updates are not HOT.
 	require.Greater(t, hot, updated*3/4)
-	require.Zero(t, b.count(`SELECT count(*) FROM pg_indexes WHERE tablename = 'log_consumers' AND indexdef LIKE '%worker%'`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM pg_indexes WHERE tablename = 'log_consumers' AND indexdef LIKE '%worker%'`))
 }
 
 func TestATransactionAcksWholeBatches(t *testing.T) {

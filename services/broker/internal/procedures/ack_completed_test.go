@@ -18,7 +18,7 @@ import (
 // resultOf runs a procedure and returns its JSON result.
 func (b *bench) resultOf(call string, args ...any) (result map[string]any) {
 	b.t.Helper()
-	b.one([]any{&result}, call, args...)
+	b.One([]any{&result}, call, args...)
 	return result
 }
 
@@ -98,7 +98,7 @@ func TestAckOfTheRestOfABatchCompletesIt(t *testing.T) {
 	pid := b.partition()
 	b.sameAck(pid, "w", []uint64{3, 4}, func(g string) {
 		b.leased(pid, g, "w", 0, 4)
-		b.exec(`UPDATE queen.log_consumers SET committed = 2 WHERE consumer_group = $1`, g)
+		b.Exec(`UPDATE queen.log_consumers SET committed = 2 WHERE consumer_group = $1`, g)
 	})
 }
 
@@ -126,8 +126,8 @@ func TestTheOffsetsOfAWholeBatchAreChecked(t *testing.T) {
 func TestAWholeBatchMayRepeatAnID(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`INSERT INTO queen.queues (name, dedup_window_seconds) VALUES ('q', 0)`)
-	pid := b.queued(segment("q", "p", 1, 2, 2)).PartitionID
+	b.Exec(`INSERT INTO queen.queues (name, dedup_window_seconds) VALUES ('q', 0)`)
+	pid := b.Queued(segment("q", "p", 1, 2, 2)).PartitionID
 	b.leased(pid, group, "w", -1, 2)
 	got, err := b.ackByHash(t.Context(), pid, group, "w", hashes(1, 2, 2), nil)
 	require.NoError(t, err)
@@ -139,7 +139,7 @@ func TestAckOfABatchThatLostItsHashes(t *testing.T) {
 	for _, base := range []int64{0, 2, 3} {
 		b := setup(t)
 		pid := b.partition()
-		b.exec(`DELETE FROM queen.log_txns WHERE base_offset = $1`, base)
+		b.Exec(`DELETE FROM queen.log_txns WHERE base_offset = $1`, base)
 		b.sameAck(pid, "w", []uint64{1, 2, 3, 4}, func(g string) { b.leased(pid, g, "w", 0, 4) })
 		b.sameAck(pid, "w", []uint64{0, 1, 2, 3, 4, 5}, func(g string) { b.leased(pid, g, "w", -1, 5) })
 		b.sameAck(pid, "w", []uint64{0, 1, 3, 4, 5, 6}, func(g string) { b.leased(pid, g, "w", -1, 5) })
@@ -225,7 +225,7 @@ func TestAckOfACursorThatMovesMeanwhile(t *testing.T) {
 func TestAckOfCompletedMessagesReadsTheBatchAlone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 0)).PartitionID
+	pid := b.Queued(segment("q", "p", 0)).PartitionID
 	b.cursorAt(pid, group, -1)
 	ack := func(upto int, ids ...uint64) func(context.Context, *pgx.Conn) error {
 		return func(ctx context.Context, conn *pgx.Conn) error {
@@ -237,7 +237,7 @@ func TestAckOfCompletedMessagesReadsTheBatchAlone(t *testing.T) {
 		}
 	}
 	plans := plansOf(t, b, ack(0, 0), func(ctx context.Context, conn *pgx.Conn) error {
-		b.exec(`INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
+		b.Exec(`INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
 			SELECT $1, g * 3 - 2, g * 3, now(), decode(lpad(to_hex(g * 3 - 2), 32, '0') || lpad(to_hex(g * 3 - 1), 32, '0') || lpad(to_hex(g * 3), 32, '0'), 'hex')
 			FROM generate_series(1, 2000) AS g`, pid)
 		if _, err := conn.Exec(ctx, `UPDATE queen.log_consumers SET committed = 3000`); err != nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // Transactions name overlapping partitions and groups in random orders, while acks and pushes run
@@ -27,7 +28,7 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 	b := setup(t)
 	pids := make([]uuid.UUID, partitions)
 	for l := range partitions {
-		pids[l] = b.queued(segment("q", fmt.Sprint("p", l), 1)).PartitionID
+		pids[l] = b.Queued(segment("q", fmt.Sprint("p", l), 1)).PartitionID
 		for g := range groups {
 			b.cursorAt(pids[l], fmt.Sprint("g", g), -1)
 		}
@@ -76,7 +77,7 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 				case 1:
 					_, err = b.ackByHash(t.Context(), pids[r%partitions], "g0", "", hashes(1), nil)
 				default:
-					_, err = b.store.PushBundle(t.Context(), []store.PushSegment{fresh("q2", "p4", 1), fresh("q", "p0", 1), fresh("q2", "p3", 1)}, store.WaitForLocks)
+					_, err = b.store.PushBundle(t.Context(), []store.PushSegment{sqltest.Fresh("q2", "p4", 1), sqltest.Fresh("q", "p0", 1), sqltest.Fresh("q2", "p3", 1)}, store.WaitForLocks)
 				}
 				if err != nil {
 					return err
@@ -89,9 +90,9 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 
 	for w := range workers * rounds {
 		id := uint64(1000 + w)
-		require.EqualValues(t, stored[id], b.count(`SELECT count(*) FROM queen.log_txns WHERE hashes = $1`, hash(id)), "bundle %d", id)
+		require.EqualValues(t, stored[id], b.Count(`SELECT count(*) FROM queen.log_txns WHERE hashes = $1`, hash(id)), "bundle %d", id)
 	}
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers WHERE committed NOT IN (-1, 0)`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_consumers WHERE committed NOT IN (-1, 0)`))
 }
 
 // Consumers of one partition acknowledge whole batches, partial batches and retries during
@@ -102,7 +103,7 @@ func TestAcksRacePops(t *testing.T) {
 	const consumers = 6
 	messages := longtest.Pick[int64](40, 150)
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 0)).PartitionID
+	pid := b.Queued(segment("q", "p", 0)).PartitionID
 	var group errgroup.Group
 	group.Go(func() error {
 		for id := uint64(1); id < uint64(messages); id++ {
@@ -179,7 +180,7 @@ func TestAcksRacePops(t *testing.T) {
 func TestTransactionLocksPartitionsBeforeItPushes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	p, r := b.queued(segment("q", "p", 1)).PartitionID, b.queued(segment("q", "r", 1)).PartitionID
+	p, r := b.Queued(segment("q", "p", 1)).PartitionID, b.Queued(segment("q", "r", 1)).PartitionID
 	low, high := "p", "r"
 	lowID := p
 	if slices.Compare(p[:], r[:]) > 0 {
@@ -197,7 +198,7 @@ func TestTransactionLocksPartitionsBeforeItPushes(t *testing.T) {
 				})
 				done <- err
 			}()
-			if err := waitUntilBlocked(ctx, tx, 1); err != nil {
+			if err := sqltest.WaitUntilBlocked(ctx, tx, 1); err != nil {
 				return err
 			}
 			// It waits for the low partition and holds nothing yet: the high one is free.

@@ -13,7 +13,7 @@ import (
 func (b *bench) leaseNewest(pid uuid.UUID, end int64) {
 	b.t.Helper()
 	b.leaseAgain(pid)
-	b.exec(`UPDATE queen.log_consumers SET conflated = TRUE, batch_end = $2 WHERE partition_id = $1`, pid, end)
+	b.Exec(`UPDATE queen.log_consumers SET conflated = TRUE, batch_end = $2 WHERE partition_id = $1`, pid, end)
 }
 
 func TestEveryFormOfAckCompletesAConflatedLease(t *testing.T) {
@@ -70,7 +70,7 @@ func TestConflatedLeaseIsOnlyItsLastMessage(t *testing.T) {
 	b.configure("q", `{"dedupWindowSeconds": 0}`, false)
 	var pid uuid.UUID
 	for _, id := range []uint64{9, 5, 9, 9} {
-		pid = b.queued(segment("q", "p", id)).PartitionID
+		pid = b.Queued(segment("q", "p", id)).PartitionID
 	}
 	b.cursorAt(pid, group, -1)
 	b.leaseNewest(pid, 3)
@@ -88,8 +88,8 @@ func TestConflatedLeaseNeedsOnlyOnePurgedID(t *testing.T) {
 	b := setup(t)
 	pid := b.failing("q", `{}`)
 	b.leaseNewest(pid, 7)
-	b.exec(`DELETE FROM queen.log_txns`)
-	b.exec(`UPDATE queen.log_partitions SET txns_start = 8`)
+	b.Exec(`DELETE FROM queen.log_txns`)
+	b.Exec(`UPDATE queen.log_partitions SET txns_start = 8`)
 	items := store.AckItems{CursorKey: store.CursorKey{PartitionID: pid, Group: group}, Worker: "w", Hashes: hashes(7), Old: &store.OldIDs{}}
 	out, err := b.store.AckItems(t.Context(), items, 0)
 	require.NoError(t, err)
@@ -125,7 +125,7 @@ func TestNewerMessagesInheritTheRetriesOfAConflatedLease(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, filed.OK)
 	require.Equal(t, finished(6, 6), b.state(pid, group))
-	require.EqualValues(t, 2, b.count(`SELECT retry_count FROM queen.log_dlq`))
+	require.EqualValues(t, 2, b.Count(`SELECT retry_count FROM queen.log_dlq`))
 
 	pid, out = exhaust("drop", `, "deadLetterQueue": false, "dlqAfterMaxRetries": false`)
 	got := b.state(pid, group)

@@ -24,7 +24,7 @@ func (b *bench) failing(queue, options string) uuid.UUID {
 // leaseAgain gives worker "w" the offsets up to 4, without regard to a wait.
 func (b *bench) leaseAgain(pid uuid.UUID) {
 	b.t.Helper()
-	b.exec(`UPDATE queen.log_consumers SET delivered_end = 4, worker_id = 'w', lease_expires_at = now() + interval '1 minute', batch_end = 4,
+	b.Exec(`UPDATE queen.log_consumers SET delivered_end = 4, worker_id = 'w', lease_expires_at = now() + interval '1 minute', batch_end = 4,
 		attempt_offset = committed + 1, attempt_count = attempt_count + 1, retry_at = NULL WHERE partition_id = $1`, pid)
 }
 
@@ -48,7 +48,7 @@ type failureState struct {
 
 func (b *bench) failure(pid uuid.UUID) (f failureState) {
 	b.t.Helper()
-	b.one([]any{&f.WaitMs, &f.Halted, &f.Error, &f.Attempts}, `SELECT (1000 * extract(epoch FROM retry_at - failed_at))::bigint,
+	b.One([]any{&f.WaitMs, &f.Halted, &f.Error, &f.Attempts}, `SELECT (1000 * extract(epoch FROM retry_at - failed_at))::bigint,
 		halted_offset, last_error, failed_attempts FROM queen.log_consumers WHERE partition_id = $1`, pid)
 	return f
 }
@@ -88,7 +88,7 @@ func TestRetryDelayHasJitterOnlyWithBackoffAndNeverOverflows(t *testing.T) {
 	for name, c := range cases {
 		b.configure(name, c.options, false)
 		var lowest, highest, different int
-		b.one([]any{&lowest, &highest, &different}, `SELECT min(d), max(d), count(DISTINCT d)
+		b.One([]any{&lowest, &highest, &different}, `SELECT min(d), max(d), count(DISTINCT d)
 			FROM (SELECT COALESCE(queen.log_retry_delay_v1(q, $2), 0) AS d FROM queen.queues AS q, generate_series(1, 200) WHERE q.name = $1) AS x`, name, c.retries)
 		require.GreaterOrEqual(t, lowest, c.lowest, name)
 		require.LessOrEqual(t, highest, c.highest, name)
@@ -120,7 +120,7 @@ func TestWhichAcksMakeAPartitionWait(t *testing.T) {
 	for name, c := range cases {
 		pid := b.failing(name, c.options)
 		require.Equal(t, c.want, b.ackID(pid, "w", 1, c.status, c.failure).Delay, name)
-		require.Equal(t, c.want > 0, b.count(`SELECT count(*) FROM queen.log_consumers WHERE partition_id = $1 AND retry_at > now()`, pid) == 1, name)
+		require.Equal(t, c.want > 0, b.Count(`SELECT count(*) FROM queen.log_consumers WHERE partition_id = $1 AND retry_at > now()`, pid) == 1, name)
 	}
 }
 
@@ -187,7 +187,7 @@ func TestNoAckPassesAHaltedOrGivenUpMessage(t *testing.T) {
 	halted, givenUp := b.failing("halted", `{"retryLimit": 0, "onExhausted": "halt"}`), b.partitionOf("given up")
 	require.True(t, b.ackID(halted, "w", 2, failed).Halted)
 	b.cursorAt(givenUp, group, 0)
-	b.exec(`UPDATE queen.log_consumers SET expired_offset = 2, given_up_offset = 2, delivered_end = 4 WHERE partition_id = $1`, givenUp)
+	b.Exec(`UPDATE queen.log_consumers SET expired_offset = 2, given_up_offset = 2, delivered_end = 4 WHERE partition_id = $1`, givenUp)
 
 	for pid, why := range map[uuid.UUID]string{halted: "partition halted", givenUp: "maxDeliveries reached"} {
 		for _, id := range []uint64{2, 3} {

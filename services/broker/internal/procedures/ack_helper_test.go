@@ -25,7 +25,7 @@ type ackState struct {
 func (b *bench) state(pid uuid.UUID, group string) ackState {
 	b.t.Helper()
 	var c ackState
-	b.one([]any{&c.Committed, &c.BatchEnd, &c.Worker, &c.Retries, &c.AttemptOffset, &c.Attempts, &c.Consumed},
+	b.One([]any{&c.Committed, &c.BatchEnd, &c.Worker, &c.Retries, &c.AttemptOffset, &c.Attempts, &c.Consumed},
 		`SELECT committed, batch_end, worker_id, batch_retry_count, attempt_offset, attempt_count, total_consumed
 		FROM queen.log_consumers WHERE partition_id = $1 AND consumer_group = $2`, pid, group)
 	return c
@@ -34,7 +34,7 @@ func (b *bench) state(pid uuid.UUID, group string) ackState {
 // cursorAt creates a cursor without a lease.
 func (b *bench) cursorAt(pid uuid.UUID, group string, committed int64) {
 	b.t.Helper()
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) VALUES ($1, $2, $3)`, pid, group, committed)
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) VALUES ($1, $2, $3)`, pid, group, committed)
 }
 
 // leased creates a cursor on which worker holds the batch (committed, end] for a minute. The batch
@@ -42,14 +42,14 @@ func (b *bench) cursorAt(pid uuid.UUID, group string, committed int64) {
 // before.
 func (b *bench) leased(pid uuid.UUID, group, worker string, committed, end int64) {
 	b.t.Helper()
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, batch_end, delivered_end, worker_id, lease_acquired_at,
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, batch_end, delivered_end, worker_id, lease_acquired_at,
 			lease_expires_at, batch_retry_count, attempt_offset, attempt_count, total_consumed)
 		VALUES ($1, $2, $3::bigint, $4, $4, $5, now(), now() + interval '1 minute', 1, $3::bigint + 1, 2, 10)`, pid, group, committed, end, worker)
 }
 
 func (b *bench) expireLease(pid uuid.UUID, group string) {
 	b.t.Helper()
-	b.exec(`UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 second' WHERE partition_id = $1 AND consumer_group = $2`, pid, group)
+	b.Exec(`UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 second' WHERE partition_id = $1 AND consumer_group = $2`, pid, group)
 }
 
 // partition stores the ids 0 to 7 at the offsets of the same numbers, in segments of
@@ -61,15 +61,15 @@ func (b *bench) partition() uuid.UUID {
 
 func (b *bench) partitionOf(queue string) uuid.UUID {
 	b.t.Helper()
-	v := b.queued(segment(queue, "p", 0, 1))
-	b.queued(segment(queue, "p", 2))
-	b.queued(segment(queue, "p", 3, 4, 5))
-	b.queued(segment(queue, "p", 6, 7))
+	v := b.Queued(segment(queue, "p", 0, 1))
+	b.Queued(segment(queue, "p", 2))
+	b.Queued(segment(queue, "p", 3, 4, 5))
+	b.Queued(segment(queue, "p", 6, 7))
 	return v.PartitionID
 }
 
 // in returns a bench on the same database for a subtest.
-func (b *bench) in(t *testing.T) *bench { return &bench{t: t, db: b.db, store: b.store} }
+func (b *bench) in(t *testing.T) *bench { return benchOn(t, b.db) }
 
 func hashes(ids ...uint64) [][16]byte {
 	out := make([][16]byte, len(ids))

@@ -38,7 +38,7 @@ func TestAckRequestsOnlyThePurgedPartOfItsBatch(t *testing.T) {
 		{3, oldIDs(0, 0), store.OffsetRange{From: 1, To: 3}},
 		{8, oldIDs(1, 3, 1, 2), store.OffsetRange{From: 1, To: 5}},
 	} {
-		b.exec(`UPDATE queen.log_partitions SET txns_start = $1`, c.txnsStart)
+		b.Exec(`UPDATE queen.log_partitions SET txns_start = $1`, c.txnsStart)
 		acks.Old = c.old
 		got, err := b.store.AckItems(t.Context(), acks, 0)
 		require.NoError(t, err)
@@ -50,7 +50,7 @@ func TestAckRequestsOnlyThePurgedPartOfItsBatch(t *testing.T) {
 		})
 		require.NoError(t, err)
 		require.Equal(t, store.TransactionResult{Purged: []store.OffsetRange{c.want}}, out)
-		require.Zero(t, b.count(`SELECT count(*) FROM queen.queues WHERE name = 'out'`))
+		require.Zero(t, b.Count(`SELECT count(*) FROM queen.queues WHERE name = 'out'`))
 		require.Equal(t, held(0, 10, 1), b.state(pid, group))
 	}
 	acks.Old = oldIDs(1, 5, 1, 2, 3, 4)
@@ -63,10 +63,10 @@ func TestTheOriginalAckByHashListsTheItemsWithoutEffect(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"dedupWindowSeconds":0}`, true)
-	pid := b.queued(segment("q", "p", 9, 5, 5, 5, 5)).PartitionID
+	pid := b.Queued(segment("q", "p", 9, 5, 5, 5, 5)).PartitionID
 	b.leased(pid, group, "w", 0, 3)
 	var raw json.RawMessage
-	b.one([]any{&raw}, `SELECT queen.log_ack_by_hash_v1($1, $2, 'w', $3, '{completed,completed,completed,dlq,failed}')`,
+	b.One([]any{&raw}, `SELECT queen.log_ack_by_hash_v1($1, $2, 'w', $3, '{completed,completed,completed,dlq,failed}')`,
 		pid, group, [][]byte{hash(9), hash(5), hash(5), hash(5), hash(77)})
 	got := object(t, raw)
 	require.Equal(t, []any{true, 3.0}, []any{got["dlq"], got["off"]})
@@ -74,10 +74,10 @@ func TestTheOriginalAckByHashListsTheItemsWithoutEffect(t *testing.T) {
 	require.Equal(t, []any{"0000000000000000000000000000004d"}, got["unresolvedHashes"])
 	require.Equal(t, []any{}, got["staleHashes"])
 
-	b.one([]any{&raw}, `SELECT queen.log_ack_by_hash_v1($1, $2, 'w', $3, NULL)`, pid, group, [][]byte{hash(5)})
+	b.One([]any{&raw}, `SELECT queen.log_ack_by_hash_v1($1, $2, 'w', $3, NULL)`, pid, group, [][]byte{hash(5)})
 	require.Equal(t, finished(3, 13), b.state(pid, group))
 
-	b.exec(`UPDATE queen.log_consumers SET delivered_end = 4`)
+	b.Exec(`UPDATE queen.log_consumers SET delivered_end = 4`)
 	out, err := b.ackByHash(t.Context(), pid, group, "", hashes(5, 5), nil)
 	require.NoError(t, err)
 	require.Equal(t, store.AckOutcome{OK: true, Acked: 1, Offset: 4}, out, "without a batch")
@@ -87,11 +87,11 @@ func TestAnAckThatWaitedForTheCursorTakesTheNextRepeat(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"dedupWindowSeconds":0}`, true)
-	pid := b.queued(segment("q", "p", 5, 5, 5, 5)).PartitionID
+	pid := b.Queued(segment("q", "p", 5, 5, 5, 5)).PartitionID
 	b.leased(pid, group, "w", -1, 3)
 	var out store.AckOutcome
 	var ack errgroup.Group
-	b.whileRunning(`UPDATE queen.log_consumers SET committed = 0`, func() {
+	b.WhileRunning(`UPDATE queen.log_consumers SET committed = 0`, func() {
 		ack.Go(func() (err error) {
 			out, err = b.ackByHash(t.Context(), pid, group, "w", hashes(5, 5), statuses(ok, retry))
 			return err
@@ -141,7 +141,7 @@ func TestACursorThatMovesDuringTheSearch(t *testing.T) {
 			b := setup(t)
 			pid := b.partition()
 			b.cursorAt(pid, group, 0)
-			b.exec(`UPDATE queen.log_consumers SET ` + c.seen)
+			b.Exec(`UPDATE queen.log_consumers SET ` + c.seen)
 			var raw json.RawMessage
 			require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 				ids := make([][]byte, len(c.acked))
@@ -188,7 +188,7 @@ func TestASearchHoldsNoCursor(t *testing.T) {
 	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			_, err := tx.Exec(ctx, `SELECT queen.log_ack_seek_v2($1, $2, 'w', $3, NULL, NULL, NULL)`, pid, group, [][]byte{hash(1), hash(99)})
-			b.exec(`SELECT FROM queen.log_consumers FOR UPDATE NOWAIT`)
+			b.Exec(`SELECT FROM queen.log_consumers FOR UPDATE NOWAIT`)
 			return err
 		})
 	}))

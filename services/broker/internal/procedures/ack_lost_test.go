@@ -74,7 +74,7 @@ func TestOnlyTheLeaseThatCompletedMessagesCountsAsCompleted(t *testing.T) {
 		require.False(t, completed("first", 0, 1, 2), name)
 	}
 
-	queue, pid = "dropped", b.queued(segment("dropped", "p", 0)).PartitionID
+	queue, pid = "dropped", b.Queued(segment("dropped", "p", 0)).PartitionID
 	b.configure(queue, `{"maxDeliveries":1,"deadLetterQueue":false,"dlqAfterMaxRetries":false}`, true)
 	pop("first", false)
 	b.expireLease(pid, "g")
@@ -88,7 +88,7 @@ func TestACursorRemembers32SupersededLeases(t *testing.T) {
 	b := setupPop(t)
 	pid := b.partition()
 	remembered := func() int64 {
-		return b.count(`SELECT count(*) FROM queen.log_consumers WHERE hashtext('0') = ANY (superseded)`)
+		return b.Count(`SELECT count(*) FROM queen.log_consumers WHERE hashtext('0') = ANY (superseded)`)
 	}
 	p := popArgs("g", 1)
 	for n := range 34 {

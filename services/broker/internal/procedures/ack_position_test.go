@@ -80,13 +80,13 @@ func TestAcksKeepTheTimeOfTheLease(t *testing.T) {
 	require.NoError(t, err)
 	_, err = b.ackAt(t.Context(), pid, "b", "w", 4, true, 4)
 	require.NoError(t, err)
-	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.log_consumers WHERE lease_acquired_at IS NOT NULL AND lease_expires_at IS NULL`))
+	require.EqualValues(t, 2, b.Count(`SELECT count(*) FROM queen.log_consumers WHERE lease_acquired_at IS NOT NULL AND lease_expires_at IS NULL`))
 }
 
 func TestAckMultiReturnsResultsInInputOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	p, r := b.partition(), b.queued(segment("q", "r", 1, 2)).PartitionID
+	p, r := b.partition(), b.Queued(segment("q", "r", 1, 2)).PartitionID
 	b.leased(p, "b", "w1", 0, 4)
 	b.leased(p, "a", "w2", 0, 4)
 	b.leased(r, "a", "w3", -1, 1)
@@ -130,15 +130,15 @@ func TestAckMultiRejectsMisalignedArrays(t *testing.T) {
 func TestRenewLease(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	p, r := b.partition(), b.queued(segment("q", "r", 1, 2)).PartitionID
+	p, r := b.partition(), b.Queued(segment("q", "r", 1, 2)).PartitionID
 	b.leased(p, "near", "w", 0, 4)
 	b.leased(r, "far", "w", -1, 1)
 	b.leased(r, "gone", "w", -1, 1)
 	b.leased(r, "other", "x", -1, 1)
 	b.expireLease(r, "gone")
-	b.exec(`UPDATE queen.log_consumers SET lease_expires_at = '2100-01-02T03:04:05.678901Z' WHERE consumer_group = 'far'`)
+	b.Exec(`UPDATE queen.log_consumers SET lease_expires_at = '2100-01-02T03:04:05.678901Z' WHERE consumer_group = 'far'`)
 	left := func(group string) (seconds float64) {
-		b.one([]any{&seconds}, `SELECT extract(epoch FROM lease_expires_at - now())::float8 FROM queen.log_consumers WHERE consumer_group = $1`, group)
+		b.One([]any{&seconds}, `SELECT extract(epoch FROM lease_expires_at - now())::float8 FROM queen.log_consumers WHERE consumer_group = $1`, group)
 		return seconds
 	}
 
@@ -158,7 +158,7 @@ func TestRenewLease(t *testing.T) {
 	require.Equal(t, 2, n)
 	require.Equal(t, at, at2, "never shortened")
 
-	b.exec(`DELETE FROM queen.log_consumers WHERE consumer_group = 'near'`)
+	b.Exec(`DELETE FROM queen.log_consumers WHERE consumer_group = 'near'`)
 	_, at, err = b.renewLease(t.Context(), "w", 1)
 	require.NoError(t, err)
 	require.Equal(t, "2100-01-02T03:04:05.678901Z", at)

@@ -23,17 +23,17 @@ func TestThePreviousReleaseCommitsWholeBatches(t *testing.T) {
 	for _, g := range groups {
 		b.leased(pid, g, "w", 0, 4)
 	}
-	b.exec(`UPDATE queen.log_consumers SET conflated = TRUE WHERE consumer_group = 'conflated'`)
+	b.Exec(`UPDATE queen.log_consumers SET conflated = TRUE WHERE consumer_group = 'conflated'`)
 	const rows = `array_fill($1::uuid, '{4}'), $2, '{4,4,0,0}', '{w,w,w,w}', '{4,1,4,2}'`
 	whole, part := slices.Concat(split([]uint64{1, 2, 3, 4})...), slices.Concat(hash(1), hash(2))
 
 	var committed []int
-	b.one([]any{&committed}, `SELECT queen.log_ack_round_v1(`+rows+`, $3)`, pid, groups, [][]byte{nil, nil, part, part})
+	b.One([]any{&committed}, `SELECT queen.log_ack_round_v1(`+rows+`, $3)`, pid, groups, [][]byte{nil, nil, part, part})
 	require.Equal(t, []int{1}, committed)
 
 	var reasons []*string
 	var skipped []*int64
-	b.one([]any{&reasons, &skipped}, `SELECT * FROM queen.log_ack_multi_v2(`+rows+`, TRUE, FALSE, $3)`, pid, groups, [][]byte{nil, nil, whole, part})
+	b.One([]any{&reasons, &skipped}, `SELECT * FROM queen.log_ack_multi_v2(`+rows+`, TRUE, FALSE, $3)`, pid, groups, [][]byte{nil, nil, whole, part})
 	require.Equal(t, []*string{ptr("invalid or expired lease"), nil, nil, ptr("not the leased batch")}, reasons)
 	require.Equal(t, []*int64{nil, ptr(int64(3)), nil, nil}, skipped)
 
@@ -52,7 +52,7 @@ func TestThePreviousReleaseCommitsCycles(t *testing.T) {
 	pid := b.partition()
 	b.leased(pid, group, "w", 0, 7)
 	var query uuid.UUID
-	b.one([]any{&query}, `INSERT INTO queen_streams.queries (name, source_queue, config_hash) VALUES ('s', 'q', 'h') RETURNING id`)
+	b.One([]any{&query}, `INSERT INTO queen_streams.queries (name, source_queue, config_hash) VALUES ('s', 'q', 'h') RETURNING id`)
 	var sink uint64
 	cycle := func(packed ...[]byte) map[string]any {
 		sink++
@@ -82,7 +82,7 @@ func TestThePreviousReleaseCommitsCycles(t *testing.T) {
 		require.Equal(t, c.committed, b.state(pid, group).Committed)
 		require.Subset(t, got["push_results"].([]any)[0], map[string]any{"status": "queued", "queue": "out", "partition": "Default"})
 	}
-	require.EqualValues(t, 4, b.count(`SELECT count(*) FROM queen.log_segments WHERE blob = 'x'`))
+	require.EqualValues(t, 4, b.Count(`SELECT count(*) FROM queen.log_segments WHERE blob = 'x'`))
 }
 
 func TestThePreviousReleaseLimitsItsWaitForACursor(t *testing.T) {

@@ -115,9 +115,9 @@ func TestRetryBudgetIsChargedBelowTheLimit(t *testing.T) {
 		pid := b.partition()
 		b.configure("q", name, true)
 		for spent := range limit + 1 {
-			b.exec(`DELETE FROM queen.log_consumers`)
+			b.Exec(`DELETE FROM queen.log_consumers`)
 			b.leased(pid, group, "w", 0, 4)
-			b.exec(`UPDATE queen.log_consumers SET batch_retry_count = $1`, spent)
+			b.Exec(`UPDATE queen.log_consumers SET batch_retry_count = $1`, spent)
 			out, err := b.ackByHash(t.Context(), pid, group, "w", hashes(1), statuses(failed))
 			require.NoError(t, err)
 			require.Equal(t, spent == limit, out.DLQ, "limit %d, %d spent", limit, spent)
@@ -139,10 +139,10 @@ func TestAckByHashRejects(t *testing.T) {
 		"another worker":           {nil, group, "x", lost},
 		"an expired lease":         {func(b *bench, pid uuid.UUID) { b.expireLease(pid, group) }, group, "w", lost},
 		"a lease without an expiry": {func(b *bench, _ uuid.UUID) {
-			b.exec(`UPDATE queen.log_consumers SET lease_expires_at = NULL`)
+			b.Exec(`UPDATE queen.log_consumers SET lease_expires_at = NULL`)
 		}, group, "w", lost},
 		"a lease given back": {func(b *bench, _ uuid.UUID) {
-			b.exec(`UPDATE queen.log_consumers SET worker_id = NULL, lease_expires_at = NULL, batch_end = NULL`)
+			b.Exec(`UPDATE queen.log_consumers SET worker_id = NULL, lease_expires_at = NULL, batch_end = NULL`)
 		}, group, "w", lost},
 	}
 	for name, c := range cases {
@@ -208,7 +208,7 @@ func TestAckWithoutALease(t *testing.T) {
 		b := setup(t)
 		pid := b.partition()
 		b.cursorAt(pid, group, 1)
-		b.exec(`UPDATE queen.log_consumers SET delivered_end = 6`)
+		b.Exec(`UPDATE queen.log_consumers SET delivered_end = 6`)
 		for _, status := range []store.AckStatus{failed, dlq, retry} {
 			out, err := b.ackByHash(t.Context(), pid, group, "", hashes(4, 3, 2), statuses(ok, status, ok))
 			require.NoError(t, err)
@@ -244,11 +244,11 @@ func TestAckWindowStartsAtThePurgeWatermark(t *testing.T) {
 	b := setup(t)
 	pid := b.partition()
 	b.leased(pid, group, "w", 0, 4)
-	b.exec(`UPDATE queen.log_partitions SET txns_start = 3`)
+	b.Exec(`UPDATE queen.log_partitions SET txns_start = 3`)
 	out, err := b.ackByHash(t.Context(), pid, group, "w", hashes(1, 2, 0, 3), statuses(ok, dlq, ok, ok))
 	require.NoError(t, err)
 	require.Equal(t, store.AckOutcome{OK: true, Acked: 3, Offset: 3, Noop: []int{2}, Unresolved: []int{0, 1}}, out)
-	b.exec(`DELETE FROM queen.log_txns`)
+	b.Exec(`DELETE FROM queen.log_txns`)
 	out, err = b.ackByHash(t.Context(), pid, group, "w", hashes(0, 4), statuses(ok, ok))
 	require.NoError(t, err)
 	require.Equal(t, store.AckOutcome{OK: true, Offset: 3, Unresolved: []int{0, 1}}, out)
@@ -259,9 +259,9 @@ func TestAckOfARepeatedIDResolvesToItsFirstCopyInTheBatch(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"dedupWindowSeconds":0}`, true)
-	pid := b.queued(segment("q", "p", 50, 51)).PartitionID // 0, 1
-	b.queued(segment("q", "p", 50, 50, 52))                // 2, 3, 4
-	b.queued(segment("q", "p", 50))                        // 5
+	pid := b.Queued(segment("q", "p", 50, 51)).PartitionID // 0, 1
+	b.Queued(segment("q", "p", 50, 50, 52))                // 2, 3, 4
+	b.Queued(segment("q", "p", 50))                        // 5
 	b.leased(pid, group, "w", 0, 4)
 	out, err := b.ackByHash(t.Context(), pid, group, "w", hashes(50), statuses(ok))
 	require.NoError(t, err)
@@ -276,19 +276,19 @@ func TestAckOfARepeatedIDResolvesToItsFirstCopyInTheBatch(t *testing.T) {
 func TestAckFindsIDsManyPagesAway(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 0)).PartitionID
-	b.exec(`INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
+	pid := b.Queued(segment("q", "p", 0)).PartitionID
+	b.Exec(`INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
 		SELECT $1, g * 2 - 1, g * 2, now(), decode(md5('x' || g) || lpad(to_hex(g), 32, '0'), 'hex') FROM generate_series(1, 3000) AS g`, pid)
-	b.exec(`UPDATE queen.log_partitions SET last_offset = 6000`)
+	b.Exec(`UPDATE queen.log_partitions SET last_offset = 6000`)
 	b.cursorAt(pid, group, -1)
-	b.exec(`UPDATE queen.log_consumers SET delivered_end = 6000`)
+	b.Exec(`UPDATE queen.log_consumers SET delivered_end = 6000`)
 	ack := func(ids ...uint64) store.AckOutcome {
 		out, err := b.ackByHash(t.Context(), pid, group, "", hashes(ids...), nil)
 		require.NoError(t, err)
 		return out
 	}
 	require.Equal(t, store.AckOutcome{OK: true, Offset: -1, Unresolved: []int{1}}, ack(500, 1<<40, 2))
-	b.exec(`UPDATE queen.log_consumers SET attempt_offset = 6000`)
+	b.Exec(`UPDATE queen.log_consumers SET attempt_offset = 6000`)
 	require.Equal(t, store.AckOutcome{OK: true, Acked: 6001, Offset: 6000}, ack(1, 3000))
 	require.Equal(t, store.AckOutcome{OK: true, Offset: 6000, Noop: []int{0, 1, 3}, Unresolved: []int{2}}, ack(3000, 1, 1<<40, 1500))
 	require.Equal(t, ackState{Committed: 6000, AttemptOffset: new(int64(6000)), Consumed: 6001}, b.state(pid, group))
@@ -299,7 +299,7 @@ func TestAckFindsIDsManyPagesAway(t *testing.T) {
 func TestAckOfABigBatchIsOneHashJoin(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 0)).PartitionID
+	pid := b.Queued(segment("q", "p", 0)).PartitionID
 	b.cursorAt(pid, group, -1)
 	ack := func(upto int, ids ...uint64) func(context.Context, *pgx.Conn) error {
 		return func(ctx context.Context, conn *pgx.Conn) error {
@@ -319,7 +319,7 @@ func TestAckOfABigBatchIsOneHashJoin(t *testing.T) {
 		ids = append(ids, 1+id*3)
 	}
 	plans := plansOf(t, b, ack(0, 0), func(ctx context.Context, conn *pgx.Conn) error {
-		b.exec(`INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
+		b.Exec(`INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
 			SELECT $1, g * 3 - 2, g * 3, now(), decode(lpad(to_hex(g * 3 - 2), 32, '0') || lpad(to_hex(g * 3 - 1), 32, '0') || lpad(to_hex(g * 3), 32, '0'), 'hex')
 			FROM generate_series(1, 2000) AS g`, pid)
 		return ack(3000, ids...)(ctx, conn)

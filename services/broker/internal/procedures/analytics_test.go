@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/reports"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // read returns a function that requires a read to succeed and decodes its result.
@@ -34,9 +35,9 @@ func (b *bench) insertMinutes() (from time.Time, foreign uuid.UUID) {
 	from, foreign = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC), uuid.New()
 	b.configure("a", `{"namespace": "n", "task": "t"}`, false)
 	b.configure("b", `{"namespace": "m"}`, false)
-	b.exec(`INSERT INTO queen.queues (name, tenant_id) VALUES ('foreign', $1)`, foreign)
+	b.Exec(`INSERT INTO queen.queues (name, tenant_id) VALUES ('foreign', $1)`, foreign)
 	minute := func(queue string, n int, pushed, popped int64, lag, longest *float64, parked float64) {
-		b.exec(`INSERT INTO queen.queue_lag_metrics (bucket_time, queue_id, push_requests, push_messages, pop_requests, pop_messages, pop_empty,
+		b.Exec(`INSERT INTO queen.queue_lag_metrics (bucket_time, queue_id, push_requests, push_messages, pop_requests, pop_messages, pop_empty,
 				ack_requests, ack_success, ack_failed, transactions, avg_lag_ms, max_lag_ms, parked_count, partitions_created, partitions_deleted, partition_count,
 				conflated)
 			SELECT $2, q.id, 1, $3, 4, $4, 2, 3, $4, 1, 1, $5, $6, $7, 2, 1, 9, 7 FROM queen.queues AS q WHERE q.name = $1`,
@@ -99,7 +100,7 @@ func TestParkedPopsAreAveragedOverTheTimeThatHasPassed(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{}`, false)
-	b.exec(`INSERT INTO queen.queue_parked_replica (bucket_time, queue_id, hostname, parked_count)
+	b.Exec(`INSERT INTO queen.queue_parked_replica (bucket_time, queue_id, hostname, parked_count)
 		SELECT date_trunc('minute', now()), q.id, h, n FROM queen.queues AS q, (VALUES ('one', 2), ('two', 0.5)) AS r (h, n)`)
 	doc := read[document](t)(b.store.QueueParkedReplicas(t.Context(), reports.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant())}))
 	require.Equal(t, []any{document{"hostname": "one", "workerId": 0.0}, document{"hostname": "two", "workerId": 0.0}}, doc["replicas"])
@@ -110,7 +111,7 @@ func TestParkedPopsAreAveragedOverTheTimeThatHasPassed(t *testing.T) {
 	delete(first, "bucket")
 	require.Equal(t, document{"queueName": "q", "hostname": "one", "workerId": 0.0, "parkedCount": 2.0}, first)
 
-	b.exec(`UPDATE queen.queue_parked_replica SET bucket_time = '2026-05-01T12:03:00Z'`)
+	b.Exec(`UPDATE queen.queue_parked_replica SET bucket_time = '2026-05-01T12:03:00Z'`)
 	at := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 	doc = read[document](t)(b.store.QueueParkedReplicas(t.Context(), reports.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: at, To: at.Add(2 * time.Hour)}))
 	require.Equal(t, 0.4, doc["series"].([]any)[0].(document)["parkedCount"], "two in one of five minutes")
@@ -121,9 +122,9 @@ func TestWorkloadByLabel(t *testing.T) {
 	b := setup(t)
 	from, _ := b.insertMinutes()
 	b.configure("c", `{"namespace": "n"}`, false) // a queue without traffic
-	b.exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
+	b.Exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
 		SELECT g, q.id, 'all', now() FROM queen.queues AS q, (VALUES ('a', 'g'), ('a', 'h'), ('c', 'g')) AS m (queue, g) WHERE q.name = m.queue`)
-	b.exec(`INSERT INTO queen.stats (stat_type, stat_key, queue_id, child_count, pending_messages, processing_messages, dead_letter_messages, retained_bytes)
+	b.Exec(`INSERT INTO queen.stats (stat_type, stat_key, queue_id, child_count, pending_messages, processing_messages, dead_letter_messages, retained_bytes)
 		SELECT 'queue', id, id, 2, 5, 3, 1, 100 FROM queen.queues WHERE name IN ('a', 'b')`)
 	f := reports.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(9 * time.Minute)}
 	doc := read[document](t)(b.store.Workload(t.Context(), f))
@@ -174,24 +175,24 @@ func TestErrorSignaturesReplaceVariableParts(t *testing.T) {
 		"":                                                      "",
 	} {
 		var got string
-		b.one([]any{&got}, `SELECT queen.dlq_signature_v1($1)`, text)
+		b.One([]any{&got}, `SELECT queen.dlq_signature_v1($1)`, text)
 		require.Equal(t, want, got)
 	}
-	require.EqualValues(t, 120, b.count(`SELECT length(queen.dlq_signature_v1(repeat('x', 1000)))`))
-	require.EqualValues(t, 0, b.count(`SELECT length(queen.dlq_signature_v1(NULL))`))
+	require.EqualValues(t, 120, b.Count(`SELECT length(queen.dlq_signature_v1(repeat('x', 1000)))`))
+	require.EqualValues(t, 0, b.Count(`SELECT length(queen.dlq_signature_v1(NULL))`))
 }
 
 func TestDLQSignatures(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
-	other := b.queued(segment("other", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
+	other := b.Queued(segment("other", "p", 1)).PartitionID
 	for n := range 12 { // ten kinds of error; the newest has the highest number
-		b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", error, payload, retry_count, failed_at)
+		b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", error, payload, retry_count, failed_at)
 			VALUES ($1, $2, $3::int, $4, '{}', $5, '2026-05-01T23:55:00Z'::timestamptz + $3::int * interval '1 minute')`,
 			pid, []string{"g", "h"}[n%2], n, fmt.Sprintf("error %s %d", []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "a", "a", "b"}[n], n), 3)
 	}
-	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", error) VALUES ($1, 'g', 0, 'not of this queue')`, other)
+	b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", error) VALUES ($1, 'g', 0, 'not of this queue')`, other)
 	f := reports.SignatureFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Queue: "q"}
 	doc := read[document](t)(b.store.DLQSignatures(t.Context(), f))
 	require.Equal(t, []any{12.0, 12.0, "2026-05-01T23:55:00.000Z", "2026-05-02T00:06:00.000Z"}, []any{doc["rowsNow"], doc["sample"], doc["oldest"], doc["newest"]})
@@ -216,7 +217,7 @@ func TestPartitionLiveness(t *testing.T) {
 	b.configure("many", `{"namespace": "", "task": "t"}`, false)
 	for queue, ages := range map[string][]string{"few": {"2 hours"}, "many": {"1 minute", "23 hours", "6 days", "8 days"}} {
 		for _, age := range ages {
-			b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_write_at, created_at)
+			b.Exec(`INSERT INTO queen.log_partitions (queue_id, name, last_write_at, created_at)
 				SELECT q.id, $2, now() - $2::text::interval, now() - $2::text::interval FROM queen.queues AS q WHERE q.name = $1`, queue, age)
 		}
 	}
@@ -250,8 +251,8 @@ func TestMessageVolume(t *testing.T) {
 	b := setup(t)
 	from := time.Date(2026, 5, 1, 10, 30, 0, 0, time.UTC)
 	for i, queue := range []string{"n.t", "n.t", "n.t", "m.t"} {
-		v := b.queued(fresh(queue, "p", i+1))
-		b.exec(`UPDATE queen.log_segments SET created_at = $3 WHERE partition_id = $1 AND base_offset = $2`, v.PartitionID, v.BaseOffset, from.Add(time.Duration(i)*30*time.Minute))
+		v := b.Queued(sqltest.Fresh(queue, "p", i+1))
+		b.Exec(`UPDATE queen.log_segments SET created_at = $3 WHERE partition_id = $1 AND base_offset = $2`, v.PartitionID, v.BaseOffset, from.Add(time.Duration(i)*30*time.Minute))
 	}
 	f := reports.TimeseriesFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: from, To: from.Add(90 * time.Minute)}
 	point := func(at string, n float64) document { return document{"timestamp": at, "messages": n} }
@@ -272,7 +273,7 @@ func TestMessageVolume(t *testing.T) {
 // partitionAt creates a partition with the given last write time.
 func (b *bench) partitionAt(queue, name string, written time.Time) {
 	b.t.Helper()
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start, last_write_at)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start, last_write_at)
 		SELECT q.id, $2, 7, 3, $3 FROM queen.queues AS q WHERE q.name = $1`, queue, name, written)
 }
 
@@ -360,9 +361,9 @@ func TestTheSafeTimeIsBehindTheOldestTransaction(t *testing.T) {
 	_, safe := b.changed()
 	// The lower bound allows for a transaction of autovacuum.
 	require.WithinRange(t, safe, before.Add(-9*time.Second), time.Now().Add(-5*time.Second))
-	b.inside(`SELECT 1`, func() {
+	b.Inside(`SELECT 1`, func() {
 		var at time.Time
-		b.one([]any{&at}, `SELECT min(xact_start) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()`)
+		b.One([]any{&at}, `SELECT min(xact_start) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()`)
 		_, safe := b.changed()
 		require.Equal(t, at.Add(-5*time.Second).UTC(), safe.UTC())
 	})
@@ -373,9 +374,9 @@ func TestTheSafeTimeIsDegradedWhereSessionsAreHidden(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	role := "blind_" + uuid.NewString()
-	b.exec(`CREATE ROLE "` + role + `"`)
-	defer b.exec(`DROP ROLE "` + role + `"`)
-	b.inside(`SELECT 1`, func() {
+	b.Exec(`CREATE ROLE "` + role + `"`)
+	defer b.Exec(`DROP ROLE "` + role + `"`)
+	b.Inside(`SELECT 1`, func() {
 		session, err := b.db.Session(t.Context())
 		require.NoError(t, err)
 		defer func() { _ = session.Close(t.Context()) }()

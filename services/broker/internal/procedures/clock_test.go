@@ -17,7 +17,7 @@ import (
 func (b *bench) dateAhead(by, table string, columns ...string) {
 	b.t.Helper()
 	for _, c := range columns {
-		b.exec(`UPDATE queen.`+table+` SET `+c+` = `+c+` + $1::text::interval`, by)
+		b.Exec(`UPDATE queen.`+table+` SET `+c+` = `+c+` + $1::text::interval`, by)
 	}
 }
 
@@ -41,14 +41,14 @@ func (b *bench) repairTimes(witness time.Time) int {
 func (b *bench) requireIn(d time.Duration, query string) {
 	b.t.Helper()
 	var at time.Time
-	b.one([]any{&at}, query)
+	b.One([]any{&at}, query)
 	require.WithinDuration(b.t, time.Now().Add(d), at, time.Minute, query)
 }
 
 func TestClockSetBackKeepsDelays(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	b.push(segment("delay", "p", 1), segment("window", "p", 1))
+	b.Push(segment("delay", "p", 1), segment("window", "p", 1))
 	b.option("delay", "delayed_processing", 600)
 	b.option("window", "window_buffer", 600)
 	check := func(fetched int, want []span, why string) {
@@ -58,7 +58,7 @@ func TestClockSetBackKeepsDelays(t *testing.T) {
 			p.AutoAck = true
 			require.Equal(t, want, b.specific(queue, "p", p), "%s: %s", queue, why)
 		}
-		require.EqualValues(t, fetched, b.count(`SELECT count(*) FROM queen.log_fetch_v3($1, '{delay}', '{p}', '{0}', NULL, '{9999}', 1, 9999, 9999, 9, TRUE)
+		require.EqualValues(t, fetched, b.Count(`SELECT count(*) FROM queen.log_fetch_v3($1, '{delay}', '{p}', '{0}', NULL, '{9999}', 1, 9999, 9999, 9, TRUE)
 			WHERE r_kind = 'segment'`, store.DefaultTenant()), why)
 	}
 	b.dateLogAhead("9 minutes")
@@ -67,14 +67,14 @@ func TestClockSetBackKeepsDelays(t *testing.T) {
 	check(1, []span{{"p", 0, 0}}, "a larger one does not hide the message")
 
 	b.dateLogAhead("1 day")
-	b.push(segment("delay", "p", 2), segment("window", "p", 2))
+	b.Push(segment("delay", "p", 2), segment("window", "p", 2))
 	check(1, nil, "a later message in a bundle has its delay")
 	b.dateAhead("-10 minutes", "log_segments", "clock_at")
-	require.EqualValues(t, 1, b.count(`SELECT r_base FROM queen.log_newest_visible_v1(queen.log_partition_id_v1($1, 'delay', 'p'), 'g', now())`,
+	require.EqualValues(t, 1, b.Count(`SELECT r_base FROM queen.log_newest_visible_v1(queen.log_partition_id_v1($1, 'delay', 'p'), 'g', now())`,
 		store.DefaultTenant()), "for a group that conflates")
 	check(2, []span{{"p", 1, 1}}, "and no more")
-	b.queued(segment("delay", "p", 3))
-	b.queued(segment("window", "p", 3))
+	b.Queued(segment("delay", "p", 3))
+	b.Queued(segment("window", "p", 3))
 	check(2, nil, "so has one that is pushed alone")
 }
 
@@ -83,7 +83,7 @@ func TestClockSetBackKeepsTheDedupWindow(t *testing.T) {
 	for _, others := range [][]store.PushSegment{nil, {segment("q", "other", 9)}} {
 		b := setup(t)
 		push := func(id uint64) any {
-			return b.push(append([]store.PushSegment{segment("q", "p", id)}, others...)...)[0].Status
+			return b.Push(append([]store.PushSegment{segment("q", "p", id)}, others...)...)[0].Status
 		}
 		push(1)
 		b.dateAhead("1 day", "log_partitions", "last_write_at")
@@ -98,7 +98,7 @@ func TestClockSetBackKeepsTheDedupWindow(t *testing.T) {
 func TestClockSetBackHidesNoPartition(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	b.queued(segment("shop.a", "old", 1))
+	b.Queued(segment("shop.a", "old", 1))
 	p := popArgs("g", 10)
 	p.SubMode, p.AutoAck = "new", true
 	require.Empty(t, b.discover("shop", "", p))
@@ -106,11 +106,11 @@ func TestClockSetBackHidesNoPartition(t *testing.T) {
 	b.dateAhead("1 hour", "consumer_groups_metadata", "created_at", "subscription_timestamp")
 	b.dateAhead("1 hour", "consumer_watermarks", "last_empty_scan_at", "updated_at")
 
-	b.push(segment("shop.a", "first", 1), segment("shop.a", "second", 1))
+	b.Push(segment("shop.a", "first", 1), segment("shop.a", "second", 1))
 	require.Equal(t, []span{{"first", 0, 0}}, b.specific("shop.a", "first", p), "a first contact before the repair")
 	require.Equal(t, 3, b.repairTimes(time.Now()))
 	require.Equal(t, []span{{"second", 0, 0}}, b.discover("shop", "", p))
-	b.queued(segment("shop.b", "third", 1))
+	b.Queued(segment("shop.b", "third", 1))
 	require.Equal(t, []span{{"third", 0, 0}}, b.discover("shop", "", p))
 
 	b.dateLogAhead("1 hour")
@@ -119,7 +119,7 @@ func TestClockSetBackHidesNoPartition(t *testing.T) {
 	_, err := b.store.Subscribe(t.Context(), p.Tenant, p.Group, time.Now().Add(time.Hour))
 	require.NoError(t, err)
 	require.Zero(t, b.repairTimes(time.Now()))
-	b.queued(segment("shop.a", "fourth", 1))
+	b.Queued(segment("shop.a", "fourth", 1))
 	require.Empty(t, b.discover("shop", "", p), "an operator's start may lie ahead")
 
 	p.Group, p.SubFrom, p.SubFromAge = "waiting", time.Now().Add(time.Hour).Format(time.RFC3339), time.Minute
@@ -129,16 +129,16 @@ func TestClockSetBackHidesNoPartition(t *testing.T) {
 func TestClockSetBackRestartsLeasesAndRetryDelays(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	require.NotEmpty(t, b.wildcard("q", popArgs("leased", 1)))
 	require.NotEmpty(t, b.wildcard("q", popArgs("waiting", 1)))
 	b.dateAhead("-2 days", "log_consumers", "lease_acquired_at")
-	b.exec(`SELECT queen.log_renew_lease_v1('w-leased', 600)`)
-	b.exec(`UPDATE queen.log_consumers SET worker_id = NULL, batch_end = NULL, lease_expires_at = NULL, failed_at = now(),
+	b.Exec(`SELECT queen.log_renew_lease_v1('w-leased', 600)`)
+	b.Exec(`UPDATE queen.log_consumers SET worker_id = NULL, batch_end = NULL, lease_expires_at = NULL, failed_at = now(),
 		retry_at = now() + interval '20 minutes' WHERE consumer_group = 'waiting'`)
 	require.Zero(t, b.repairTimes(time.Now()))
 	b.dateAhead("1 day", "log_consumers", "lease_acquired_at", "lease_expires_at", "failed_at", "retry_at")
-	b.exec(`UPDATE queen.log_consumers SET lease_renewal = tstzrange(lower(lease_renewal) + '1 day', upper(lease_renewal) + '1 day')`)
+	b.Exec(`UPDATE queen.log_consumers SET lease_renewal = tstzrange(lower(lease_renewal) + '1 day', upper(lease_renewal) + '1 day')`)
 
 	release := b.hold(`SELECT FROM queen.log_consumers WHERE partition_id = $1 FOR UPDATE`, pid)
 	require.Zero(t, b.repairTimes(time.Now()), "a locked cursor is left for later")
@@ -158,8 +158,8 @@ func TestClockSetBackMovesTimersOnlyWithAWitness(t *testing.T) {
 	b := setup(t)
 	b.timers(schedule("claimed", 0), schedule("later", 600_000))
 	require.Len(t, b.claim(10), 1)
-	b.exec(`UPDATE queen.log_timers SET claimed_until = now() + interval '5 minutes' WHERE timer_key = 'claimed'`)
-	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") VALUES (gen_random_uuid(), 'g', 0)`)
+	b.Exec(`UPDATE queen.log_timers SET claimed_until = now() + interval '5 minutes' WHERE timer_key = 'claimed'`)
+	b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") VALUES (gen_random_uuid(), 'g', 0)`)
 	b.dateAhead("1 hour", "log_timers", "deliver_at", "claimed_until", "created_at", "updated_at")
 	b.dateAhead("1 hour", "log_dlq", "failed_at")
 
@@ -204,7 +204,7 @@ func TestClockSetBackReplansSchedules(t *testing.T) {
 				}
 			},
 		} {
-			b.exec(`UPDATE queen.log_schedules SET last_at = $1`, last)
+			b.Exec(`UPDATE queen.log_schedules SET last_at = $1`, last)
 			b.dateAhead("72 hours", "log_schedules", "next_at", "planned_at")
 			replan()
 			b.requireIn(time.Until(want), `SELECT next_at FROM queen.log_schedules WHERE schedule_key = 'daily'`)
@@ -218,24 +218,24 @@ func TestClockSetBackStopsNoReportOrPurge(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	tenant := store.DefaultTenant()
-	b.queued(segment("q", "p", 1))
+	b.Queued(segment("q", "p", 1))
 	b.dateLogAhead("1 day")
 	list, err := b.store.ListMessages(t.Context(), browse.MessageFilter{Scope: sqlcall.WholeTenant(tenant), Limit: 10})
 	require.NoError(t, err)
 	require.Len(t, object(t, list)["messages"], 1)
 
-	b.exec(`INSERT INTO queen.system_state (key, value) VALUES ('stats_refresh', '{"elapsedMs": 86400000}')`)
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_stats_clock_v1('stats_refresh', 3600000) WHERE r_wait > 0`), "the jump fell into the last run")
+	b.Exec(`INSERT INTO queen.system_state (key, value) VALUES ('stats_refresh', '{"elapsedMs": 86400000}')`)
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_stats_clock_v1('stats_refresh', 3600000) WHERE r_wait > 0`), "the jump fell into the last run")
 
-	b.exec(`INSERT INTO queen.kv_usage (tenant_id, computed_at) VALUES ($1, now() + interval '1 day')`, tenant)
+	b.Exec(`INSERT INTO queen.kv_usage (tenant_id, computed_at) VALUES ($1, now() + interval '1 day')`, tenant)
 	require.Equal(t, 1, b.repairTimes(time.Time{}))
 	b.requireIn(0, `SELECT computed_at FROM queen.kv_usage`)
 
-	b.exec(`SELECT queen.send('q', '1'), queen.send('q', '2', deliver_at => now() + interval '2 days')`)
+	b.Exec(`SELECT queen.send('q', '1'), queen.send('q', '2', deliver_at => now() + interval '2 days')`)
 	for table, kind := range map[string]admin.PurgeKind{"log_staged": admin.PurgeStaged, "log_staged_delayed": admin.PurgeDelayed} {
 		b.dateAhead("1 day", table, "created_at")
 		_, err = b.store.PurgeStep(t.Context(), admin.PurgeTarget{Tenant: tenant, Queue: "q"}, kind, admin.PurgeStep{})
 		require.NoError(t, err)
-		require.Zero(t, b.count(`SELECT count(*) FROM queen.`+table))
+		require.Zero(t, b.Count(`SELECT count(*) FROM queen.`+table))
 	}
 }

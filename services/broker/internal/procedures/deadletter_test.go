@@ -29,7 +29,7 @@ func TestDeadLetterIsStoredAndTheCursorMovesPastIt(t *testing.T) {
 	var name, tx, payload, reason string
 	var offset int64
 	var retries int
-	b.one([]any{&id, &partition, &name, &offset, &message, &tx, &payload, &reason, &retries},
+	b.One([]any{&id, &partition, &name, &offset, &message, &tx, &payload, &reason, &retries},
 		`SELECT id, partition_id, consumer_group, "offset", message_id, transaction_id, payload::text, error, retry_count
 		FROM queen.log_dlq WHERE failed_at BETWEEN now() - interval '1 minute' AND now()`)
 	require.Equal(t, []any{out.ID, pid, group, int64(2), letter.MessageID, "tx", `{"a": [1, "x"]}`, "no such\uFFFD account", 1},
@@ -43,7 +43,7 @@ func TestDeadLetterIsStoredAndTheCursorMovesPastIt(t *testing.T) {
 		require.NotEmpty(t, again.Error)
 	}
 	require.Equal(t, finished(2, 11), b.state(pid, group), "a second call does nothing")
-	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_dlq`))
+	require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.log_dlq`))
 }
 
 func TestDeadLetterNeverMovesACursorBack(t *testing.T) {
@@ -76,7 +76,7 @@ func TestDeadLetterRejects(t *testing.T) {
 		require.NoError(t, err, name)
 		require.Equal(t, store.DLQOutcome{Code: codes[c.want], Error: c.want}, out, name)
 	}
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_dlq`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_dlq`))
 	require.Equal(t, held(0, 10, 1), b.state(pid, group))
 }
 
@@ -118,14 +118,14 @@ func TestDeadLetterAcceptsAnyPayload(t *testing.T) {
 		"the raw key inside":             {`[{"$raw": "aGk="}]`, plain},
 	}
 	for name, c := range cases {
-		b.exec(`DELETE FROM queen.log_consumers`)
-		b.exec(`DELETE FROM queen.log_dlq`)
+		b.Exec(`DELETE FROM queen.log_consumers`)
+		b.Exec(`DELETE FROM queen.log_dlq`)
 		b.leased(pid, group, "w", 0, 4)
 		out, err := b.store.DLQHead(t.Context(), store.DeadLetter{PartitionID: pid, Group: group, Worker: "w", Offset: 1, Payload: []byte(c.payload)})
 		require.NoError(t, err, name)
 		require.True(t, out.OK, name)
 		var stored string
-		b.one([]any{&stored}, `SELECT payload::text FROM queen.log_dlq`)
+		b.One([]any{&stored}, `SELECT payload::text FROM queen.log_dlq`)
 		got := string(store.DecodeSnapshot([]byte(stored)))
 		if c.raw {
 			require.Equal(t, `{"$raw": "`+base64.StdEncoding.EncodeToString([]byte(c.payload))+`"}`, stored, name)
@@ -156,7 +156,7 @@ func TestDeadLetterWithACauseNeedsTheHead(t *testing.T) {
 	}
 	for name, c := range cases {
 		b.cursorAt(pid, name, 0)
-		b.exec(`UPDATE queen.log_consumers SET `+c.state+` WHERE consumer_group = $1`, name)
+		b.Exec(`UPDATE queen.log_consumers SET `+c.state+` WHERE consumer_group = $1`, name)
 		file := func(cause store.DLQCause, offset int64) string {
 			out, err := b.store.DLQHead(t.Context(), store.DeadLetter{PartitionID: pid, Group: name, Offset: offset, Payload: []byte(`1`), Cause: cause})
 			require.NoError(t, err, name)
@@ -171,9 +171,9 @@ func TestDeadLetterWithACauseNeedsTheHead(t *testing.T) {
 
 		got := b.state(pid, name)
 		require.Equal(t, finished(c.head, got.Consumed), got, name)
-		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_dlq WHERE consumer_group = $1`, name), name)
+		require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.log_dlq WHERE consumer_group = $1`, name), name)
 	}
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers WHERE num_nonnulls(retry_at, halted_offset, given_up_offset, last_error) > 0`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_consumers WHERE num_nonnulls(retry_at, halted_offset, given_up_offset, last_error) > 0`))
 
 	out, err := b.store.DLQHead(t.Context(), store.DeadLetter{PartitionID: pid, Group: "idle", Offset: 2, Cause: store.CauseSkip, Gone: true})
 	require.NoError(t, err)

@@ -67,7 +67,7 @@ var keptTables = map[string][]string{
 func TestEveryTableHasARuleForTheDeletionOfAQueue(t *testing.T) {
 	t.Parallel()
 	var tables []string
-	setup(t).one([]any{&tables}, `SELECT array_agg(schemaname || '.' || tablename) FROM pg_tables WHERE schemaname LIKE 'queen%'`)
+	setup(t).One([]any{&tables}, `SELECT array_agg(schemaname || '.' || tablename) FROM pg_tables WHERE schemaname LIKE 'queen%'`)
 	ruled := slices.Collect(maps.Keys(queueRows))
 	for _, kept := range keptTables {
 		ruled = append(ruled, kept...)
@@ -77,21 +77,21 @@ func TestEveryTableHasARuleForTheDeletionOfAQueue(t *testing.T) {
 
 // fillEveryTable gives a queue rows in every table, and a trace whose partition is gone.
 func (b *bench) fillEveryTable(queue string) {
-	pid := b.queued(segment(queue, "p", 1)).PartitionID
+	pid := b.Queued(segment(queue, "p", 1)).PartitionID
 	for _, table := range slices.Backward(slices.Sorted(maps.Keys(queueRows))) { // traces precede their names
 		if insert := queueRows[table]; insert != "" {
-			b.exec(`INSERT INTO `+table+` `+insert+` FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE p.id = $1`, pid)
+			b.Exec(`INSERT INTO `+table+` `+insert+` FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE p.id = $1`, pid)
 		}
 	}
 	b.writeWebhook(webhookWrite(queue, "g"), webhooks.WebhookCreated)
-	b.exec(`SELECT queen.record_trace_v1(jsonb_build_object('partitionId', $1::UUID, 'transactionId', 'cleaned up'))`, pid)
-	b.exec(`UPDATE queen.message_traces SET partition_id = id WHERE transaction_id = 'cleaned up'`)
+	b.Exec(`SELECT queen.record_trace_v1(jsonb_build_object('partitionId', $1::UUID, 'transactionId', 'cleaned up'))`, pid)
+	b.Exec(`UPDATE queen.message_traces SET partition_id = id WHERE transaction_id = 'cleaned up'`)
 }
 
 func (b *bench) countQueueRows() (counts map[string]int64, total int64) {
 	counts = map[string]int64{}
 	for table := range queueRows {
-		counts[table] = b.count(`SELECT count(*) FROM ` + table)
+		counts[table] = b.Count(`SELECT count(*) FROM ` + table)
 		total += counts[table]
 	}
 	return counts, total
@@ -99,8 +99,8 @@ func (b *bench) countQueueRows() (counts map[string]int64, total int64) {
 
 // enlarge adds empty partitions to queue q, and segments to its partition p.
 func (b *bench) enlarge(partitions, segments int) {
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, g FROM queen.queues, generate_series(1, $1::INT) AS g WHERE name = 'q'`, partitions)
-	b.exec(`INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, g FROM queen.queues, generate_series(1, $1::INT) AS g WHERE name = 'q'`, partitions)
+	b.Exec(`INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
 		SELECT queen.log_partition_id_v1($1, 'q', 'p'), 100 + g, 100 + g, now(), '' FROM generate_series(1, $2::INT) AS g`, store.DefaultTenant(), segments)
 }
 
@@ -113,7 +113,7 @@ func TestADeletionRemovesEveryRowInBoundedSteps(t *testing.T) {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			b.exec(`INSERT INTO queen_streams.queries (name, source_queue, config_hash) VALUES ('query', 'q', '')`)
+			b.Exec(`INSERT INTO queen_streams.queries (name, source_queue, config_hash) VALUES ('query', 'q', '')`)
 			b.fillEveryTable("kept")
 			want, wantTotal := b.countQueueRows()
 			b.fillEveryTable("q")
@@ -122,9 +122,9 @@ func TestADeletionRemovesEveryRowInBoundedSteps(t *testing.T) {
 			got, total := b.countQueueRows()
 			require.Equal(t, c.atOnce, total == wantTotal, got)
 
-			left := b.count(`SELECT r_rows FROM queen.deleted_queues_forecast_v1()`)
+			left := b.Count(`SELECT r_rows FROM queen.deleted_queues_forecast_v1()`)
 			for total > wantTotal {
-				before, deleted := total, b.count(`SELECT queen.deleted_queues_remove_v1(1000)`)
+				before, deleted := total, b.Count(`SELECT queen.deleted_queues_remove_v1(1000)`)
 				require.Positive(t, deleted, got)
 				got, total = b.countQueueRows()
 				require.LessOrEqual(t, before-total, int64(1000))
@@ -139,11 +139,11 @@ func TestADeletionRemovesEveryRowInBoundedSteps(t *testing.T) {
 func TestADeletionStepIsBoundedInBytes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("q", "p", 1))
+	b.Queued(segment("q", "p", 1))
 	b.enlarge(0, 3)
-	b.exec(`UPDATE queen.log_segments SET blob = repeat(repeat('x', 1024), 16384)::BYTEA WHERE base_offset IN (101, 102)`)
-	b.exec(`SELECT queen.delete_queue_v1('q')`)
-	require.EqualValues(t, 103, b.count(`SELECT min(base_offset) FROM queen.log_segments`))
+	b.Exec(`UPDATE queen.log_segments SET blob = repeat(repeat('x', 1024), 16384)::BYTEA WHERE base_offset IN (101, 102)`)
+	b.Exec(`SELECT queen.delete_queue_v1('q')`)
+	require.EqualValues(t, 103, b.Count(`SELECT min(base_offset) FROM queen.log_segments`))
 }
 
 func TestNoPushCommitsIntoADeletedQueue(t *testing.T) {
@@ -156,7 +156,7 @@ func TestNoPushCommitsIntoADeletedQueue(t *testing.T) {
 				var calls errgroup.Group
 				// during runs a call that must wait for the transaction of a statement.
 				during := func(statement string, call func() error) {
-					b.queued(segment("q", "p", 1))
+					b.Queued(segment("q", "p", 1))
 					b.enlarge(size[0], size[1])
 					b.inTx(func(ctx context.Context, tx pgx.Tx) error {
 						if _, err := tx.Exec(ctx, statement); err != nil {
@@ -174,7 +174,7 @@ func TestNoPushCommitsIntoADeletedQueue(t *testing.T) {
 
 				during(`SELECT queen.delete_queue_v1('q')`, func() error { return failure(b.store.PushBundle(t.Context(), bundle, store.WaitForLocks)) })
 				require.True(t, sqltest.Aborted(calls.Wait()))
-				require.Zero(t, b.push(bundle...)[0].BaseOffset, "the retry creates the queue again")
+				require.Zero(t, b.Push(bundle...)[0].BaseOffset, "the retry creates the queue again")
 			})
 		}
 	}
@@ -183,9 +183,9 @@ func TestNoPushCommitsIntoADeletedQueue(t *testing.T) {
 func TestTheCursorsOfADeletedQueueAreNotFound(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid, kept := b.queued(segment("q", "p", 1)).PartitionID, b.queued(segment("kept", "p", 1)).PartitionID
+	pid, kept := b.Queued(segment("q", "p", 1)).PartitionID, b.Queued(segment("kept", "p", 1)).PartitionID
 	b.enlarge(1000, 0)
-	b.exec(`SELECT queen.delete_queue_v1('q')`)
+	b.Exec(`SELECT queen.delete_queue_v1('q')`)
 	for _, call := range []string{
 		`queen.log_ack_at_v1($1, 'g', 'w', 0) -> 'ok'`,
 		`queen.log_ack_multi_v1(ARRAY[$1::UUID::TEXT], '{g}', '{0}', '{w}', '{1}') #> '{results,0,ok}'`,
@@ -195,10 +195,10 @@ func TestTheCursorsOfADeletedQueueAreNotFound(t *testing.T) {
 		`queen.log_renew_lanes_v1('w', 60, ARRAY[$1::UUID], '{g}') -> 'renewed' = '1'`,
 	} {
 		for _, id := range []uuid.UUID{pid, kept} {
-			b.exec(`DELETE FROM queen.log_consumers`)
+			b.Exec(`DELETE FROM queen.log_consumers`)
 			b.leased(id, "g", "w", -1, 0)
 			var ok bool
-			b.one([]any{&ok}, `SELECT (`+call+`)::BOOLEAN`, id)
+			b.One([]any{&ok}, `SELECT (`+call+`)::BOOLEAN`, id)
 			require.Equal(t, id == kept, ok, call)
 		}
 	}

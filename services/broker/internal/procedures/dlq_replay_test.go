@@ -13,8 +13,8 @@ import (
 // withDeadLetter creates a partition with one dead letter of a group.
 func (b *bench) withDeadLetter(queue, group string) (pid, id uuid.UUID) {
 	b.t.Helper()
-	pid = b.queued(segment(queue, "p", 1)).PartitionID
-	b.one([]any{&id}, `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload)
+	pid = b.Queued(segment(queue, "p", 1)).PartitionID
+	b.One([]any{&id}, `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload)
 		VALUES ($1, $2, 0, 't', '{"a": 1}') RETURNING id`, pid, group)
 	return pid, id
 }
@@ -35,11 +35,11 @@ func TestAReplayIsOneTransaction(t *testing.T) {
 	require.True(t, found)
 	require.Equal(t, store.Letter{ID: id, Queue: "q", Partition: "p", Group: "g", TransactionID: "t", Payload: []byte(`{"a": 1}`)}, letter)
 
-	before := b.count(`SELECT count(*) FROM queen.log_segments`)
+	before := b.Count(`SELECT count(*) FROM queen.log_segments`)
 	require.Equal(t, store.Replayed{Result: store.ReplayMoved, Offset: 1}, b.replay(id, "q"))
-	require.Equal(t, before+1, b.count(`SELECT count(*) FROM queen.log_segments`))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_dlq`))
-	require.Equal(t, int64(1), b.count(`SELECT count(DISTINCT xmin::text) FROM (
+	require.Equal(t, before+1, b.Count(`SELECT count(*) FROM queen.log_segments`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_dlq`))
+	require.Equal(t, int64(1), b.Count(`SELECT count(DISTINCT xmin::text) FROM (
 		SELECT s.xmin FROM queen.log_segments AS s WHERE s.base_offset = 1 UNION ALL SELECT t.xmin FROM queen.log_txns AS t WHERE t.base_offset = 1) AS x`))
 	require.Equal(t, store.Replayed{Result: store.ReplayGone}, b.replay(id, "q"))
 	_, found, err = b.store.DLQLetter(t.Context(), store.DefaultTenant(), id)
@@ -59,18 +59,18 @@ func TestReplaysThatAreRejectedCreateNothing(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, store.ReplayGone, out.Result, name)
 	}
-	require.Equal(t, int64(2), b.count(`SELECT count(*) FROM queen.queues`))
-	require.Equal(t, int64(2), b.count(`SELECT count(*) FROM queen.log_dlq`))
+	require.Equal(t, int64(2), b.Count(`SELECT count(*) FROM queen.queues`))
+	require.Equal(t, int64(2), b.Count(`SELECT count(*) FROM queen.log_dlq`))
 }
 
 func TestReplayDetectsDuplicateInWindow(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	_, id := b.withDeadLetter("q", "g")
-	b.queued(segment("q", "p", 5, 77))
+	b.Queued(segment("q", "p", 5, 77))
 	require.Equal(t, store.Replayed{Result: store.ReplayDuplicate, Offset: 2}, b.replay(id, "q"))
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_dlq`))
-	b.exec(`UPDATE queen.log_txns SET created_at = created_at - INTERVAL '2 hours'`)
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.log_dlq`))
+	b.Exec(`UPDATE queen.log_txns SET created_at = created_at - INTERVAL '2 hours'`)
 	require.Equal(t, store.Replayed{Result: store.ReplayMoved, Offset: 3}, b.replay(id, "q"), "older than the window")
 }
 
@@ -90,13 +90,13 @@ func TestReplayLocksPartitionBeforeDeadLetter(t *testing.T) {
 		done <- out
 	}()
 	b.waiting(1)
-	b.exec(`SELECT FROM queen.log_dlq FOR UPDATE NOWAIT`)
+	b.Exec(`SELECT FROM queen.log_dlq FOR UPDATE NOWAIT`)
 	n, err := b.store.DLQDelete(t.Context(), store.DefaultTenant(), pid, "t")
 	require.NoError(t, err)
 	require.Equal(t, int64(1), n)
 	release()
 	require.Equal(t, store.ReplayGone, (<-done).Result)
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_segments`), "nothing was written")
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.log_segments`), "nothing was written")
 }
 
 // Messages pushed while a replay waited for the partition are checked for duplicates under the
@@ -117,7 +117,7 @@ func TestReplayDetectsDuplicatePushedWhileWaiting(t *testing.T) {
 	b.waiting(1)
 	release()
 	require.Equal(t, store.Replayed{Result: store.ReplayDuplicate, Offset: 1}, <-done)
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_dlq`))
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.log_dlq`))
 }
 
 func TestPurgeSkipsLockedDeadLetters(t *testing.T) {
@@ -125,7 +125,7 @@ func TestPurgeSkipsLockedDeadLetters(t *testing.T) {
 	b := setupPop(t)
 	_, id := b.withDeadLetter("q", "g")
 	_, _ = b.withDeadLetter("q3", "g")
-	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT partition_id, 'g', 1 FROM queen.log_dlq WHERE id = $1`, id)
+	b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT partition_id, 'g', 1 FROM queen.log_dlq WHERE id = $1`, id)
 	release := b.hold(`SELECT FROM queen.log_dlq WHERE id = $1 FOR UPDATE`, id)
 	f := store.DLQFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Queue: "q"}
 	n, err := b.store.DLQPurge(t.Context(), f, 10)
@@ -135,5 +135,5 @@ func TestPurgeSkipsLockedDeadLetters(t *testing.T) {
 	n, err = b.store.DLQPurge(t.Context(), f, 10)
 	require.NoError(t, err)
 	require.Equal(t, int64(1), n)
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_dlq`), "that of another queue")
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.log_dlq`), "that of another queue")
 }

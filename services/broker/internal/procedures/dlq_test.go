@@ -16,7 +16,7 @@ import (
 // letter inserts a dead letter that failed at the given minute of a fixed hour.
 func (b *bench) letter(pid uuid.UUID, group string, minute int) {
 	b.t.Helper()
-	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", message_id, transaction_id, payload, error, retry_count, failed_at)
+	b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", message_id, transaction_id, payload, error, retry_count, failed_at)
 		VALUES ($1, $2, $3::int, gen_random_uuid(), 'tx' || $3::int, jsonb_build_object('n', $3::int), 'boom', NULLIF($3::int, 1),
 			'2026-05-01 10:00Z'::timestamptz + make_interval(mins => $3::int))`,
 		pid, group, minute)
@@ -26,7 +26,7 @@ func TestDeadLettersAreListedNewestFirst(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"retryLimit": 9}`, false)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	b.letter(pid, "g", 1)
 	b.letter(pid, "g", 2)
 
@@ -51,16 +51,16 @@ func TestDeadLettersAreListedNewestFirst(t *testing.T) {
 func TestDeadLetterFilters(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	p := b.queued(segment("q", "p", 1)).PartitionID
-	r := b.queued(segment("q", "r", 1)).PartitionID
-	other := b.queued(segment("other", "p", 1)).PartitionID
+	p := b.Queued(segment("q", "p", 1)).PartitionID
+	r := b.Queued(segment("q", "r", 1)).PartitionID
+	other := b.Queued(segment("other", "p", 1)).PartitionID
 	foreign := segment("q", "p", 1)
 	foreign.Tenant = uuid.New()
 	b.letter(p, "g", 1)
 	b.letter(p, "h", 2)
 	b.letter(r, "g", 3)
 	b.letter(other, "g", 4)
-	b.letter(b.queued(foreign).PartitionID, "g", 5)
+	b.letter(b.Queued(foreign).PartitionID, "g", 5)
 
 	at := func(minute int) time.Time { return time.Date(2026, 5, 1, 10, minute, 0, 0, time.UTC) }
 	cases := map[string]struct {
@@ -105,12 +105,12 @@ func TestDeadLetterFilters(t *testing.T) {
 func TestDeadLetterPageEndsAtByteLimit(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	const letters = 17
 	for i := range letters {
 		b.letter(pid, "g", i)
 	}
-	b.exec(`UPDATE queen.log_dlq SET payload = payload || jsonb_build_object('fill', repeat('ab', 500000))`)
+	b.Exec(`UPDATE queen.log_dlq SET payload = payload || jsonb_build_object('fill', repeat('ab', 500000))`)
 
 	var got []int
 	filter := store.DLQFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Queue: "q", Limit: 1000}
@@ -139,7 +139,7 @@ func TestDeadLetterPageEndsAtByteLimit(t *testing.T) {
 		require.Equal(t, letters-1-i, n, "each once, newest first")
 	}
 
-	b.exec(`UPDATE queen.log_dlq SET payload = jsonb_build_object('n', 16, 'fill', repeat('ab', 4300000)) WHERE (payload ->> 'n')::int = 16`)
+	b.Exec(`UPDATE queen.log_dlq SET payload = jsonb_build_object('n', 16, 'fill', repeat('ab', 4300000)) WHERE (payload ->> 'n')::int = 16`)
 	doc, err = b.store.DLQMessages(t.Context(), store.DLQFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), Queue: "q", Limit: 1000})
 	require.NoError(t, err)
 	require.EqualValues(t, 1, object(t, doc)["total"], "the first is shown whatever it takes")
@@ -150,8 +150,8 @@ func TestDeadLetterPageEndsAtByteLimit(t *testing.T) {
 func TestDeadLetterPayloadsAreShownAsTheyAreStored(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
-	b.exec(`INSERT INTO queen.log_consumers (partition_id) VALUES ($1)`, pid)
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id) VALUES ($1)`, pid)
 	raw := func(s string) string { return `{"$raw":"` + base64.StdEncoding.EncodeToString([]byte(s)) + `"}` }
 	payloads := []struct{ pushed, shown string }{
 		{`{"a":1}`, `{"a":1}`},

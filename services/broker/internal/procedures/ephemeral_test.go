@@ -34,7 +34,7 @@ func TestEphemeralDeclarations(t *testing.T) {
 		require.Equal(t, want, got)
 		after = next
 	}
-	b.exec(`DO $$ BEGIN
+	b.Exec(`DO $$ BEGIN
 		ASSERT jsonb_path_query_array(queen.eph_config_list_v1('` + first.String() + `'), '$[*].queue') = '["a","b"]';
 	END $$`)
 
@@ -54,7 +54,7 @@ func TestEphemeralDeclarations(t *testing.T) {
 func TestEphemeralQuotasBeginWithTheSmallest(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`INSERT INTO queen.ephemeral_quota (tenant_id, max_bytes) SELECT gen_random_uuid(), unnest('{NULL,9,3}'::BIGINT[])`)
+	b.Exec(`INSERT INTO queen.ephemeral_quota (tenant_id, max_bytes) SELECT gen_random_uuid(), unnest('{NULL,9,3}'::BIGINT[])`)
 	quotas, err := b.store.EphemeralQuotas(t.Context(), 2)
 	require.NoError(t, err)
 	require.Len(t, quotas, 2)

@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // tenantInserts gives the insert of one row for the tenant $1, for the tables in which a row needs no queue.
@@ -41,7 +42,7 @@ var tenantInserts = map[string]string{
 }
 
 func segmentOfTenant(tenant uuid.UUID, queue, partition string) store.PushSegment {
-	seg := fresh(queue, partition, 1)
+	seg := sqltest.Fresh(queue, partition, 1)
 	seg.Tenant = tenant
 	return seg
 }
@@ -50,42 +51,42 @@ func segmentOfTenant(tenant uuid.UUID, queue, partition string) store.PushSegmen
 // still has rows. It returns the ids of all that the tenant has had.
 func (b *bench) fillTenant(tenant uuid.UUID) (ids []string) {
 	for table, insert := range tenantInserts {
-		b.exec(`INSERT INTO `+table+` `+insert, tenant)
+		b.Exec(`INSERT INTO `+table+` `+insert, tenant)
 	}
 	own := strings.NewReplacer("FROM queen_streams.queries", "FROM queen_streams.queries WHERE tenant_id = q.tenant_id",
 		"subscription_timestamp) SELECT q.id, 'g', 'all', now()", "subscription_timestamp, tenant_id) SELECT q.id, 'g', 'all', now(), q.tenant_id")
 	for _, queue := range []string{"kept", "deleted"} {
-		pid := b.queued(segmentOfTenant(tenant, queue, "p")).PartitionID
+		pid := b.Queued(segmentOfTenant(tenant, queue, "p")).PartitionID
 		for _, table := range slices.Backward(slices.Sorted(maps.Keys(queueRows))) {
 			if insert := queueRows[table]; insert != "" && table != "queen.stats" {
-				b.exec(`INSERT INTO `+table+` `+own.Replace(insert)+` FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE p.id = $1`, pid)
+				b.Exec(`INSERT INTO `+table+` `+own.Replace(insert)+` FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE p.id = $1`, pid)
 			}
 		}
 		hook := webhookWrite(queue, "g")
 		hook.Tenant = tenant
 		b.writeWebhook(hook, webhooks.WebhookCreated)
 	}
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, created_at, last_write_at)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name, created_at, last_write_at)
 		SELECT id, 'idle', '2000-01-01', '2000-01-01' FROM queen.queues WHERE tenant_id = $1`, tenant)
-	b.exec(`INSERT INTO queen_streams.state (query_id, partition_id, key, value) SELECT id, gen_random_uuid(), 'k', '1' FROM queen_streams.queries WHERE tenant_id = $1`, tenant)
-	b.one([]any{&ids}, `SELECT ARRAY(SELECT unnest(ARRAY[q.tenant_id, q.id, p.id])::TEXT FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id
+	b.Exec(`INSERT INTO queen_streams.state (query_id, partition_id, key, value) SELECT id, gen_random_uuid(), 'k', '1' FROM queen_streams.queries WHERE tenant_id = $1`, tenant)
+	b.One([]any{&ids}, `SELECT ARRAY(SELECT unnest(ARRAY[q.tenant_id, q.id, p.id])::TEXT FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id
 		WHERE q.tenant_id = $1 UNION SELECT id::TEXT FROM queen_streams.queries WHERE tenant_id = $1)`, tenant)
-	require.EqualValues(b.t, 2, b.count(`SELECT (queen.log_partition_cleanup_step_v1('2001-01-01') ->> 'deleted')::INT`))
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, generate_series(1, 1000) FROM queen.queues WHERE tenant_id = $1 AND name = 'deleted'`, tenant)
-	b.exec(`SELECT queen.delete_queue_v1('deleted', $1)`, tenant)
+	require.EqualValues(b.t, 2, b.Count(`SELECT (queen.log_partition_cleanup_step_v1('2001-01-01') ->> 'deleted')::INT`))
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, generate_series(1, 1000) FROM queen.queues WHERE tenant_id = $1 AND name = 'deleted'`, tenant)
+	b.Exec(`SELECT queen.delete_queue_v1('deleted', $1)`, tenant)
 	return ids
 }
 
 // rowsNaming returns the rows that contain one of the ids, for each table that has any. An entry of log_writes counts as a row.
 func (b *bench) rowsNaming(ids []string) map[string]string {
 	var tables []string
-	b.one([]any{&tables}, `SELECT array_agg(schemaname || '.' || tablename) FROM pg_tables WHERE schemaname LIKE 'queen%' AND tablename <> 'suspended_tenants'`)
+	b.One([]any{&tables}, `SELECT array_agg(schemaname || '.' || tablename) FROM pg_tables WHERE schemaname LIKE 'queen%' AND tablename <> 'suspended_tenants'`)
 	source := strings.NewReplacer("queen.log_writes", "(SELECT written_at, unnest(queue_ids), unnest(partition_ids), unnest(last_offsets) FROM queen.log_writes)",
 		"queen.stats", "(SELECT * FROM queen.stats WHERE stat_type <> 'system')")
 	found := map[string]string{}
 	for _, table := range tables {
 		var rows *string
-		if b.one([]any{&rows}, `SELECT string_agg(r::TEXT, E'\n' ORDER BY r::TEXT) FROM `+source.Replace(table)+` AS r WHERE r::TEXT ~ $1`, strings.Join(ids, "|")); rows != nil {
+		if b.One([]any{&rows}, `SELECT string_agg(r::TEXT, E'\n' ORDER BY r::TEXT) FROM `+source.Replace(table)+` AS r WHERE r::TEXT ~ $1`, strings.Join(ids, "|")); rows != nil {
 			found[table] = *rows
 		}
 	}
@@ -118,7 +119,7 @@ func (b *bench) finishErasure(tenant uuid.UUID, limit int) (steps []int64) {
 func TestEveryTableHasARuleForTheErasureOfATenant(t *testing.T) {
 	t.Parallel()
 	var tables, ruled, keptWithOwner []string
-	setup(t).one([]any{&tables, &ruled, &keptWithOwner}, `SELECT
+	setup(t).One([]any{&tables, &ruled, &keptWithOwner}, `SELECT
 		ARRAY(SELECT schemaname || '.' || tablename FROM pg_tables WHERE schemaname LIKE 'queen%'),
 		ARRAY(SELECT DISTINCT r_table FROM queen.tenant_tables_v1()),
 		ARRAY(SELECT r_table FROM queen.tenant_tables_v1() JOIN pg_attribute ON attrelid = to_regclass(r_table)
@@ -134,11 +135,11 @@ func TestErasureRemovesEveryRowOfOneTenant(t *testing.T) {
 			t.Parallel()
 			b, leaving, staying := setup(t), tenants[0], tenants[1]
 			gone, kept := b.fillTenant(leaving), b.fillTenant(staying)
-			b.push(segmentOfTenant(leaving, "kept", "shared"), segmentOfTenant(staying, "kept", "shared"))
-			b.exec(`INSERT INTO queen.message_traces (partition_id, transaction_id) VALUES (gen_random_uuid(), $1)`, store.DefaultTenant().String())
-			b.exec(`SELECT queen.log_refresh_all_stats_v1()`)
+			b.Push(segmentOfTenant(leaving, "kept", "shared"), segmentOfTenant(staying, "kept", "shared"))
+			b.Exec(`INSERT INTO queen.message_traces (partition_id, transaction_id) VALUES (gen_random_uuid(), $1)`, store.DefaultTenant().String())
+			b.Exec(`SELECT queen.log_refresh_all_stats_v1()`)
 			var tables []string
-			b.one([]any{&tables}, `SELECT array_agg(DISTINCT r_table) FROM queen.tenant_tables_v1() WHERE r_rule <> 'kept'`)
+			b.One([]any{&tables}, `SELECT array_agg(DISTINCT r_table) FROM queen.tenant_tables_v1() WHERE r_rule <> 'kept'`)
 			require.ElementsMatch(t, tables, slices.Collect(maps.Keys(b.rowsNaming(gone))), "the test fills every table")
 			before := b.rowsNaming(kept)
 
@@ -146,7 +147,7 @@ func TestErasureRemovesEveryRowOfOneTenant(t *testing.T) {
 			require.LessOrEqual(t, slices.Max(b.finishErasure(leaving, 200)), int64(200))
 			require.Empty(t, b.rowsNaming(gone))
 			require.Equal(t, before, b.rowsNaming(kept))
-			b.exec(`SELECT queen.log_refresh_all_stats_v1(), queen.kv_usage_step_v1('{0}'), queen.metrics_fold_partitions_v1(100),
+			b.Exec(`SELECT queen.log_refresh_all_stats_v1(), queen.kv_usage_step_v1('{0}'), queen.metrics_fold_partitions_v1(100),
 				queen.consumer_polls_record_v1(ARRAY[$1::UUID], '{g}', '{q}', '{""}', '{""}', '{0}')`, leaving)
 			require.Empty(t, b.rowsNaming(gone))
 		})
@@ -156,9 +157,9 @@ func TestErasureRemovesEveryRowOfOneTenant(t *testing.T) {
 func TestErasureStepsAreBoundedInRowsAndBytes(t *testing.T) {
 	t.Parallel()
 	b, tenant := setup(t), uuid.New()
-	b.exec(`ALTER TABLE queen.log_staged ALTER payload SET STORAGE EXTERNAL`)
-	defer b.exec(`ALTER TABLE queen.log_staged ALTER payload SET STORAGE EXTENDED`)
-	b.exec(`INSERT INTO queen.log_staged (tenant_id, shard, message_id, queue, partition, payload)
+	b.Exec(`ALTER TABLE queen.log_staged ALTER payload SET STORAGE EXTERNAL`)
+	defer b.Exec(`ALTER TABLE queen.log_staged ALTER payload SET STORAGE EXTENDED`)
+	b.Exec(`INSERT INTO queen.log_staged (tenant_id, shard, message_id, queue, partition, payload)
 		SELECT $1, g, gen_random_uuid(), 'q', 'p', repeat('x', 8 << 20) FROM generate_series(1, 5) AS g`, tenant)
 	b.addKeys(tenant, 25)
 	b.beginErasure(tenant)
@@ -168,11 +169,11 @@ func TestErasureStepsAreBoundedInRowsAndBytes(t *testing.T) {
 func TestErasureWaitsForARefreshThatStillSawTheTenant(t *testing.T) {
 	t.Parallel()
 	b, tenant := setup(t), uuid.New()
-	b.queued(segmentOfTenant(tenant, "q", "p"))
-	b.exec(`SELECT queen.log_refresh_all_stats_v1(); DELETE FROM queen.stats WHERE stat_type IN ('namespace', 'task');
+	b.Queued(segmentOfTenant(tenant, "q", "p"))
+	b.Exec(`SELECT queen.log_refresh_all_stats_v1(); DELETE FROM queen.stats WHERE stat_type IN ('namespace', 'task');
 		DELETE FROM queen.tenant_stats; DELETE FROM queen.backlog_samples`)
 	b.beginErasure(tenant)
-	b.shared().InTx(func(ctx context.Context, tx pgx.Tx) {
+	b.InTx(func(ctx context.Context, tx pgx.Tx) {
 		_, err := tx.Exec(ctx, `SELECT queen.log_stats_finish_v1(0, 0)`)
 		for rows := int64(1); err == nil && rows > 0; {
 			rows, err = b.store.ErasureStep(ctx, tenant, 100)

@@ -23,7 +23,7 @@ func TestFlags(t *testing.T) {
 	require.Equal(t, map[store.Flag]bool{store.FlagPushMaintenance: true, store.FlagPopMaintenance: true}, read())
 
 	for _, value := range []string{`{}`, `null`, `[]`, `true`, `{"enabled":"true"}`, `{"enabled":1}`, `{"enabled":null}`} {
-		b.exec(`UPDATE queen.system_state SET value = $1::TEXT::JSONB WHERE key = 'maintenance_mode'`, value)
+		b.Exec(`UPDATE queen.system_state SET value = $1::TEXT::JSONB WHERE key = 'maintenance_mode'`, value)
 		require.Equal(t, map[store.Flag]bool{store.FlagPopMaintenance: true}, read(), "%s is no flag", value)
 	}
 }

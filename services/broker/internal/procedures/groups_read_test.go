@@ -23,25 +23,25 @@ const exactLag = `SELECT q.name AS queue, p.id, p.name AS partition, c.consumer_
 func TestGroupLagIsExact(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.shared().InsertRandomPartitions(6, 150)
+	b.InsertRandomPartitions(6, 150)
 	tenant := "'" + store.DefaultTenant().String() + "'"
 	// Each comparison is one statement, so that both sides see the same now().
-	require.Zero(t, b.count(`WITH exact AS (SELECT queue, consumer_group, count(*) AS n, count(*) FILTER (WHERE lag > 0) AS lagging, sum(lag) AS lag,
+	require.Zero(t, b.Count(`WITH exact AS (SELECT queue, consumer_group, count(*) AS n, count(*) FILTER (WHERE lag > 0) AS lagging, sum(lag) AS lag,
 			coalesce(floor(extract(epoch FROM now() - min(oldest))), 0) AS seconds
 		FROM (`+exactLag+`) AS x GROUP BY queue, consumer_group),
 		got AS (SELECT x.* FROM jsonb_array_elements(queen.get_consumer_groups_v4(`+tenant+`::uuid)) AS e,
 			jsonb_to_record(e) AS x ("queueName" text, name text, members bigint, "partitionsWithLag" bigint, "totalLag" bigint, "maxTimeLag" bigint))
 		SELECT count(*) FROM (TABLE exact EXCEPT TABLE got) AS missing`))
 	for _, limit := range []int{1, 10, 100_000} {
-		require.Zero(t, b.count(`WITH exact AS (SELECT consumer_group, id, lag, floor(extract(epoch FROM now() - oldest)) AS seconds
+		require.Zero(t, b.Count(`WITH exact AS (SELECT consumer_group, id, lag, floor(extract(epoch FROM now() - oldest)) AS seconds
 			FROM (`+exactLag+`) AS x WHERE lag > 0 AND oldest <= now() - interval '3601 seconds' ORDER BY oldest, consumer_group COLLATE "C", id LIMIT $1::int),
 			got AS (SELECT x.consumer_group, x.partition_id, x.offset_lag, x.time_lag_seconds
 				FROM jsonb_array_elements(queen.log_lagging_list_v1(3600, `+tenant+`::uuid, $1::int)) AS e,
 				jsonb_to_record(e) AS x (consumer_group text, partition_id uuid, offset_lag bigint, time_lag_seconds bigint))
 			SELECT (SELECT count(*) FROM (TABLE exact EXCEPT TABLE got) AS missing) + (SELECT count(*) FROM (TABLE got EXCEPT TABLE exact) AS wrong)`, limit))
 	}
-	require.Positive(t, b.count(`SELECT jsonb_array_length(queen.get_lagging_partitions_v1(3600))`))
-	require.Zero(t, b.count(`WITH exact AS (SELECT queue, partition, lag, coalesce(floor(extract(epoch FROM now() - oldest)), 0) AS seconds
+	require.Positive(t, b.Count(`SELECT jsonb_array_length(queen.get_lagging_partitions_v1(3600))`))
+	require.Zero(t, b.Count(`WITH exact AS (SELECT queue, partition, lag, coalesce(floor(extract(epoch FROM now() - oldest)), 0) AS seconds
 			FROM (`+exactLag+`) AS x WHERE consumer_group = 'a'),
 		got AS (SELECT q.key, x.* FROM jsonb_each(queen.get_consumer_group_details_v1('a')) AS q, jsonb_array_elements(q.value -> 'partitions') AS e,
 			jsonb_to_record(e) AS x (partition text, "offsetLag" bigint, "timeLagSeconds" bigint))
@@ -52,7 +52,7 @@ func TestGroupListingsAreScopedToTenant(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.cursorAt(b.partition(), "g", -1)
-	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = now() - interval '2 hours'`)
+	b.Exec(`UPDATE queen.log_partitions SET oldest_live_at = now() - interval '2 hours'`)
 	foreign := uuid.New()
 	for tenant, want := range map[uuid.UUID]int{store.DefaultTenant(): 1, foreign: 0} {
 		doc, err := b.store.Groups(t.Context(), sqlcall.WholeTenant(tenant))
@@ -78,9 +78,9 @@ func TestGroupStates(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
-	b.exec(`UPDATE queen.log_segments SET created_at = now() - interval '301 seconds'`)
-	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = now() - interval '301 seconds'`)
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, total_consumed) VALUES
+	b.Exec(`UPDATE queen.log_segments SET created_at = now() - interval '301 seconds'`)
+	b.Exec(`UPDATE queen.log_partitions SET oldest_live_at = now() - interval '301 seconds'`)
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, total_consumed) VALUES
 		($1, 'behind', 3, 4), ($1, 'done', 7, 8), ($1, 'never', 7, 0)`, pid)
 	states := func() map[string]any {
 		doc, err := b.store.Groups(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()))
@@ -92,6 +92,6 @@ func TestGroupStates(t *testing.T) {
 		return found
 	}
 	require.Equal(t, map[string]any{"behind": "Lagging", "done": "Stable", "never": "Dead"}, states())
-	b.exec(`UPDATE queen.log_segments SET created_at = now() - interval '290 seconds'`)
+	b.Exec(`UPDATE queen.log_segments SET created_at = now() - interval '290 seconds'`)
 	require.Equal(t, "Stable", states()["behind"], "five minutes are no lag")
 }

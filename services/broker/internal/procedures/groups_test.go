@@ -56,9 +56,9 @@ func (b *bench) deleteGroup(group string, metadata bool) map[string]any {
 // aged backdates each segment of a partition by one minute per offset from the end.
 func (b *bench) aged(pid uuid.UUID) {
 	b.t.Helper()
-	b.exec(`UPDATE queen.log_segments AS s SET created_at = now() - make_interval(mins => (p.last_offset - s.base_offset)::int)
+	b.Exec(`UPDATE queen.log_segments AS s SET created_at = now() - make_interval(mins => (p.last_offset - s.base_offset)::int)
 		FROM queen.log_partitions AS p WHERE p.id = s.partition_id AND p.id = $1`, pid)
-	b.exec(`UPDATE queen.log_partitions AS p SET
+	b.Exec(`UPDATE queen.log_partitions AS p SET
 		oldest_live_at = (SELECT min(s.created_at) FROM queen.log_segments AS s WHERE s.partition_id = p.id) WHERE p.id = $1`, pid)
 }
 
@@ -84,18 +84,18 @@ func TestSeekGoesToTheSegmentOfATime(t *testing.T) {
 		"a time that is to come":  {minutesAgo(-60), 7},
 		"the end before the time": {admin.SeekTo{End: true, At: time.Unix(0, 0)}, 7},
 	} {
-		b.exec(`DELETE FROM queen.log_consumers`)
+		b.Exec(`DELETE FROM queen.log_consumers`)
 		answer := b.seek("q", "g", c.to)
 		require.Equal(t, c.want, b.state(pid, "g").Committed, name)
 		require.Equal(t, 1.0, answer["partitionsUpdated"], name)
 		b.seekPartition("q", "p", "h", c.to)
 		require.Equal(t, b.state(pid, "g"), b.state(pid, "h"), name)
 	}
-	b.exec(`DELETE FROM queen.log_segments WHERE base_offset < 3`)
-	b.exec(`UPDATE queen.log_partitions SET log_start = 3`)
+	b.Exec(`DELETE FROM queen.log_segments WHERE base_offset < 3`)
+	b.Exec(`UPDATE queen.log_partitions SET log_start = 3`)
 	b.seek("q", "g", epoch)
 	require.Equal(t, int64(2), b.state(pid, "g").Committed, "the oldest segment that is retained")
-	b.exec(`DELETE FROM queen.log_segments`)
+	b.Exec(`DELETE FROM queen.log_segments`)
 	b.seek("q", "g", epoch)
 	require.Equal(t, int64(7), b.state(pid, "g").Committed, "nothing is retained")
 }
@@ -116,9 +116,9 @@ func TestSeekResponseFormat(t *testing.T) {
 		"success": true, "consumerGroup": "g", "queueName": "q", "partitionName": "p", "seekToEnd": true, "targetTimestamp": nil, "updated": true,
 	}, b.seekPartition("q", "p", "g", toEnd))
 
-	b.exec(`INSERT INTO queen.queues (name) VALUES ('bare')`)
-	b.exec(`INSERT INTO queen.queues (name, tenant_id) VALUES ('foreign', gen_random_uuid())`)
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, 'p' FROM queen.queues WHERE name = 'foreign'`)
+	b.Exec(`INSERT INTO queen.queues (name) VALUES ('bare')`)
+	b.Exec(`INSERT INTO queen.queues (name, tenant_id) VALUES ('foreign', gen_random_uuid())`)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, 'p' FROM queen.queues WHERE name = 'foreign'`)
 	for _, queue := range []string{"none", "bare", "foreign"} {
 		require.Equal(t, map[string]any{
 			"success": false, "error": "Queue not found or has no partitions", "consumerGroup": "g", "queueName": queue, "partitionsUpdated": 0.0,
@@ -129,7 +129,7 @@ func TestSeekResponseFormat(t *testing.T) {
 	for _, call := range []string{`queen.log_seek_consumer_group_v1('g', 'q')`, `queen.log_seek_partition_v1('g', 'q', 'p')`} {
 		require.Equal(t, map[string]any{"success": false, "error": "Must specify either toEnd=true or a timestamp"}, b.resultOf(`SELECT `+call))
 	}
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_consumers`), "nothing else was touched")
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.log_consumers`), "nothing else was touched")
 }
 
 // A seek ends the lease and resets the delivery attempt count.
@@ -141,14 +141,14 @@ func TestSeekClearsTheCursor(t *testing.T) {
 		func() { b.seek("q", "g", epoch) },
 		func() { b.seekPartition("q", "p", "g", epoch) },
 		func() { b.resultOf(`SELECT queen.log_seek_consumer_group_v1('g', 'q', FALSE, 'epoch')`) },
-		func() { b.exec(`SELECT queen.log_seek_one_v1($1, 7, 0, 'g', FALSE, 'epoch')`, pid) },
+		func() { b.Exec(`SELECT queen.log_seek_one_v1($1, 7, 0, 'g', FALSE, 'epoch')`, pid) },
 	} {
-		b.exec(`DELETE FROM queen.log_consumers`)
+		b.Exec(`DELETE FROM queen.log_consumers`)
 		b.leased(pid, "g", "w", 1, 4)
 		b.leased(pid, "other", "w", 1, 4)
 		seek()
 		require.Equal(t, ackState{Committed: -1, Consumed: 10}, b.state(pid, "g"))
-		require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_consumers WHERE lease_expires_at IS NULL AND lease_acquired_at IS NULL`))
+		require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.log_consumers WHERE lease_expires_at IS NULL AND lease_acquired_at IS NULL`))
 		require.NotNil(t, b.state(pid, "other").Worker, "another group keeps its lease")
 	}
 }
@@ -159,7 +159,7 @@ func TestSeekToTheEndNeverGoesBack(t *testing.T) {
 	b := setup(t)
 	pid := b.partition()
 	b.cursorAt(pid, "g", 7)
-	b.exec(`SELECT queen.log_seek_one_v1($1, 5, 0, 'g', TRUE, NULL)`, pid)
+	b.Exec(`SELECT queen.log_seek_one_v1($1, 5, 0, 'g', TRUE, NULL)`, pid)
 	require.Equal(t, int64(7), b.state(pid, "g").Committed)
 }
 
@@ -168,8 +168,8 @@ func TestSeeksAndDeletionsGoInSteps(t *testing.T) {
 	b := setup(t)
 	const n = 7
 	for i := range n {
-		b.queued(fresh("q", fmt.Sprint(i), 1))
-		b.queued(fresh("beside", fmt.Sprint(i), 1))
+		b.Queued(sqltest.Fresh("q", fmt.Sprint(i), 1))
+		b.Queued(sqltest.Fresh("beside", fmt.Sprint(i), 1))
 	}
 	steps := func(call string) (sizes []int64, answer map[string]any) {
 		var after *uuid.UUID
@@ -179,7 +179,7 @@ func TestSeeksAndDeletionsGoInSteps(t *testing.T) {
 		for after != nil {
 			var doc []byte
 			before := done
-			b.one([]any{&after, &done, &doc}, `SELECT r_after, r_done, r_answer FROM `+call, *after, 3, done)
+			b.One([]any{&after, &done, &doc}, `SELECT r_after, r_done, r_answer FROM `+call, *after, 3, done)
 			sizes = append(sizes, done-before)
 			answer = object(b.t, doc)
 		}
@@ -188,14 +188,14 @@ func TestSeeksAndDeletionsGoInSteps(t *testing.T) {
 	sizes, answer := steps(`queen.log_seek_step_v1('g', 'q', TRUE, NULL, '` + store.DefaultTenant().String() + `', $1, $2, $3)`)
 	require.Equal(t, []int64{3, 3, 1}, sizes)
 	require.Equal(t, 7.0, answer["partitionsUpdated"])
-	require.Equal(t, int64(n), b.count(`SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p ON p.id = c.partition_id
+	require.Equal(t, int64(n), b.Count(`SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p ON p.id = c.partition_id
 		JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = 'q' AND c.committed = 0`))
 
 	b.seek("beside", "g", toEnd)
 	sizes, answer = steps(`queen.log_delete_group_step_v1('g', 'q', TRUE, '` + store.DefaultTenant().String() + `', $1, $2, $3)`)
 	require.Equal(t, []int64{3, 3, 1}, sizes)
 	require.Equal(t, 7.0, answer["deletedPartitions"])
-	require.Equal(t, int64(n), b.count(`SELECT count(*) FROM queen.log_consumers`), "the other queue keeps its cursors")
+	require.Equal(t, int64(n), b.Count(`SELECT count(*) FROM queen.log_consumers`), "the other queue keeps its cursors")
 }
 
 // An exactly full page is followed by an empty last step.
@@ -207,9 +207,9 @@ func TestALastStepMayBeEmpty(t *testing.T) {
 	var done int64
 	var doc []byte
 	call := `SELECT r_after, r_done, r_answer FROM queen.log_seek_step_v1('g', 'q', TRUE, NULL, $1, $2, 1, $3)`
-	b.one([]any{&after, &done, &doc}, call, store.DefaultTenant(), uuid.UUID{}, 0)
+	b.One([]any{&after, &done, &doc}, call, store.DefaultTenant(), uuid.UUID{}, 0)
 	require.Equal(t, pid, *after)
-	b.one([]any{&after, &done, &doc}, call, store.DefaultTenant(), pid, done)
+	b.One([]any{&after, &done, &doc}, call, store.DefaultTenant(), pid, done)
 	require.Nil(t, after)
 	require.Equal(t, 1.0, object(t, doc)["partitionsUpdated"])
 }
@@ -221,7 +221,7 @@ func TestSeekWaitsForCursorLocksButNotPushes(t *testing.T) {
 	b.cursorAt(pid, "g", 3)
 	// The seek waits for a transaction that has locked the cursor, then overwrites its change.
 	done := make(chan error, 1)
-	b.whileRunning(fmt.Sprintf(`UPDATE queen.log_consumers SET committed = 5 WHERE partition_id = '%s'`, pid), func() {
+	b.WhileRunning(fmt.Sprintf(`UPDATE queen.log_consumers SET committed = 5 WHERE partition_id = '%s'`, pid), func() {
 		go func() {
 			_, err := b.store.SeekStep(context.Background(), store.DefaultTenant(), "q", "g", epoch, admin.GroupStep{})
 			done <- err
@@ -230,7 +230,7 @@ func TestSeekWaitsForCursorLocksButNotPushes(t *testing.T) {
 	require.NoError(t, <-done)
 	require.Equal(t, int64(-1), b.state(pid, "g").Committed)
 	// The seek does not wait for a push, which locks only the partition.
-	b.inside(fmt.Sprintf(`UPDATE queen.log_partitions SET last_offset = 9 WHERE id = '%s'`, pid), func() {
+	b.Inside(fmt.Sprintf(`UPDATE queen.log_partitions SET last_offset = 9 WHERE id = '%s'`, pid), func() {
 		b.seek("q", "g", toEnd)
 		b.seek("q", "new", toEnd)
 	})
@@ -241,7 +241,7 @@ func TestSeekDropsTheWatermark(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pid := b.lay("q", "p", laid{0, 4, hour, nil})
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour'`)
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour'`)
 	for name, seek := range map[string]func(){
 		"all partitions": func() { b.seek("q", "g", epoch) },
 		"one partition":  func() { b.seekPartition("q", "p", "g", epoch) },
@@ -250,10 +250,10 @@ func TestSeekDropsTheWatermark(t *testing.T) {
 		},
 	} {
 		b.start(pid, "g", 3)
-		b.exec(`INSERT INTO queen.consumer_watermarks (queue_id, consumer_group, last_empty_scan_at)
+		b.Exec(`INSERT INTO queen.consumer_watermarks (queue_id, consumer_group, last_empty_scan_at)
 			SELECT q.id, g, now() + interval '10 minutes' FROM queen.queues AS q, unnest(ARRAY['g', 'other']) AS g ON CONFLICT DO NOTHING`)
 		seek()
-		require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.consumer_watermarks`), "%s: that of the group is gone, no other", name)
+		require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.consumer_watermarks`), "%s: that of the group is gone, no other", name)
 		require.Equal(t, []span{{"p", 0, 3}}, b.wildcard("q", popArgs("g", 9)), name)
 		b.expire(pid)
 	}
@@ -265,36 +265,36 @@ func TestConcurrentEmptyScanDoesNotHideRewoundMessages(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pid := b.lay("q", "p", laid{0, 4, hour, nil})
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour'`)
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour'`)
 	var queue uuid.UUID
-	b.one([]any{&queue}, `SELECT queue_id FROM queen.log_partitions WHERE id = $1`, pid)
+	b.One([]any{&queue}, `SELECT queue_id FROM queen.log_partitions WHERE id = $1`, pid)
 	// The scan writes a watermark that is later than every write.
 	scan := fmt.Sprintf(`SELECT queen.log_pop_empty_scan_v1('{%s}', 'g', now() + interval '10 minutes', now(), TRUE)`, queue)
 	visible := func(when string) {
 		t.Helper()
 		require.Equal(t, []span{{"p", 0, 3}}, b.wildcard("q", popArgs("g", 9)), when)
-		b.exec(`UPDATE queen.log_consumers SET committed = 3, worker_id = NULL, batch_end = NULL, lease_expires_at = NULL`)
+		b.Exec(`UPDATE queen.log_consumers SET committed = 3, worker_id = NULL, batch_end = NULL, lease_expires_at = NULL`)
 	}
 	for _, row := range []string{``, `INSERT INTO queen.consumer_watermarks (queue_id, consumer_group) VALUES ('` + queue.String() + `', 'g')`} {
 		prepare := func() {
 			b.start(pid, "g", 3)
-			b.exec(`DELETE FROM queen.consumer_watermarks`)
+			b.Exec(`DELETE FROM queen.consumer_watermarks`)
 			if row != "" {
-				b.exec(row)
+				b.Exec(row)
 			}
 		}
 		prepare()
-		b.inside(`SELECT queen.log_seek_consumer_group_v1('g', 'q', FALSE, 'epoch')`, func() { b.exec(scan) })
+		b.Inside(`SELECT queen.log_seek_consumer_group_v1('g', 'q', FALSE, 'epoch')`, func() { b.Exec(scan) })
 		visible("the scan comes while the seek is open")
 
 		prepare()
 		b.seek("q", "g", epoch)
-		b.exec(scan)
+		b.Exec(scan)
 		visible("the scan comes after the seek")
 
 		prepare()
 		done := make(chan error, 1)
-		b.whileRunning(scan, func() {
+		b.WhileRunning(scan, func() {
 			go func() {
 				_, err := b.store.SeekStep(context.Background(), store.DefaultTenant(), "q", "g", epoch, admin.GroupStep{})
 				done <- err
@@ -332,7 +332,7 @@ func TestDeletedGroupStartsAgain(t *testing.T) {
 			require.Equal(t, map[string]any{
 				"success": true, "consumerGroup": "g", "deletedPartitions": 2.0, "metadataDeleted": c.metadata,
 			}, b.deleteGroup("g", c.metadata))
-			require.Equal(t, c.metadata, b.count(`SELECT count(*) FROM queen.consumer_groups_metadata`) == 0)
+			require.Equal(t, c.metadata, b.Count(`SELECT count(*) FROM queen.consumer_groups_metadata`) == 0)
 			p.SubMode = c.mode
 			require.Equal(t, c.want, b.wildcard("q", p))
 			require.Equal(t, c.want, b.wildcard("other", p))
@@ -348,7 +348,7 @@ func TestDeleteUnknownGroup(t *testing.T) {
 	want := map[string]any{"success": true, "consumerGroup": "g", "deletedPartitions": 0.0, "metadataDeleted": true}
 	require.Equal(t, want, b.deleteGroup("g", true))
 	require.Equal(t, want, b.resultOf(`SELECT queen.log_delete_consumer_group_v1('g')`))
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_consumers`))
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.log_consumers`))
 }
 
 // The single-transaction procedures have the same effect as the steps.
@@ -364,10 +364,10 @@ func TestDeletionInOneTransaction(t *testing.T) {
 			require.Empty(t, b.wildcard(q, popArgs(g, 9))) // creates the watermark
 		}
 	}
-	b.exec(`UPDATE queen.queues SET tenant_id = $1 WHERE name = 'foreign'`, foreign)
-	b.exec(`UPDATE queen.consumer_groups_metadata SET tenant_id = $1 WHERE queue_id = (SELECT id FROM queen.queues WHERE name = 'foreign')`, foreign)
+	b.Exec(`UPDATE queen.queues SET tenant_id = $1 WHERE name = 'foreign'`, foreign)
+	b.Exec(`UPDATE queen.consumer_groups_metadata SET tenant_id = $1 WHERE queue_id = (SELECT id FROM queen.queues WHERE name = 'foreign')`, foreign)
 	left := func(group string) (rows [3]int64) {
-		b.one([]any{&rows[0], &rows[1], &rows[2]}, `SELECT (SELECT count(*) FROM queen.log_consumers WHERE consumer_group = $1),
+		b.One([]any{&rows[0], &rows[1], &rows[2]}, `SELECT (SELECT count(*) FROM queen.log_consumers WHERE consumer_group = $1),
 			(SELECT count(*) FROM queen.consumer_groups_metadata WHERE consumer_group = $1),
 			(SELECT count(*) FROM queen.consumer_watermarks WHERE consumer_group = $1)`, group)
 		return rows
@@ -397,14 +397,14 @@ func TestSubscriptionsMoveNoCursor(t *testing.T) {
 		"success": true, "consumerGroup": "g", "newTimestamp": at.UTC().Truncate(time.Millisecond).Format("2006-01-02T15:04:05.000Z"), "rowsUpdated": 2.0,
 	}, object(t, doc))
 	require.Equal(t, before, b.cursor(pid, "g"))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_watermarks`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.consumer_watermarks`))
 
 	// The subscription time applies to partitions that the group has not read. That includes queues
 	// covered by its namespace subscription, whose partitions are seeded all at once.
 	b.lay("q", "later", laid{0, 2, hour, nil}, laid{2, 2, time.Minute, nil})
 	require.Equal(t, []span{{"later", 2, 3}}, b.wildcard("q", popArgs("g", 9)))
 	b.lay("covered", "p", laid{0, 2, hour, nil}, laid{2, 2, time.Minute, nil})
-	b.exec(`UPDATE queen.queues SET namespace = 'ns' WHERE name = 'covered'`)
+	b.Exec(`UPDATE queen.queues SET namespace = 'ns' WHERE name = 'covered'`)
 	require.Equal(t, []span{{"p", 2, 3}}, b.wildcard("covered", popArgs("g", 9)))
 
 	doc, err = b.store.Subscribe(t.Context(), uuid.New(), "g", at)
@@ -420,7 +420,7 @@ func TestGroupChangesUnderConcurrentTraffic(t *testing.T) {
 	const partitions = 24
 	push := func() error {
 		for i := range partitions {
-			if _, err := b.store.PushBundle(t.Context(), []store.PushSegment{fresh("q", fmt.Sprint(i), 2)}, store.WaitForLocks); err != nil {
+			if _, err := b.store.PushBundle(t.Context(), []store.PushSegment{sqltest.Fresh("q", fmt.Sprint(i), 2)}, store.WaitForLocks); err != nil {
 				return err
 			}
 		}
@@ -487,5 +487,5 @@ func TestGroupChangesUnderConcurrentTraffic(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers AS c WHERE committed > (SELECT last_offset FROM queen.log_partitions WHERE id = c.partition_id)`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_consumers AS c WHERE committed > (SELECT last_offset FROM queen.log_partitions WHERE id = c.partition_id)`))
 }

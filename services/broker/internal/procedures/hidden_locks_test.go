@@ -11,6 +11,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // PostgreSQL waits for locks implicitly in three places, and the lock order must account for them:
@@ -53,14 +54,14 @@ func TestADeletionWaitsForAnAckAndThePopThatSharesItsTransaction(t *testing.T) {
 			return err
 		}
 		b.deletion(&group)
-		if err := waitUntilBlocked(ctx, tx, 1); err != nil {
+		if err := sqltest.WaitUntilBlocked(ctx, tx, 1); err != nil {
 			return err
 		}
 		var offset int64
 		return tx.QueryRow(ctx, `SELECT r_start_idx FROM queen.log_pop_v1('q', 'p', 'g', 1, 60, 'next')`).Scan(&offset)
 	})
 	require.NoError(t, group.Wait())
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_consumers`))
 }
 
 func TestDeletionWaitsForATransactionThatWritesAPartitionTwice(t *testing.T) {
@@ -80,7 +81,7 @@ func TestDeletionWaitsForATransactionThatWritesAPartitionTwice(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setupPop(t)
-			b.queued(segment("q", "p", 1))
+			b.Queued(segment("q", "p", 1))
 			release := b.hold(`SELECT FROM queen.log_partitions FOR NO KEY UPDATE`)
 			var group errgroup.Group
 			group.Go(func() error { return write(t.Context(), b.store) })
@@ -89,7 +90,7 @@ func TestDeletionWaitsForATransactionThatWritesAPartitionTwice(t *testing.T) {
 			b.waiting(2)
 			release()
 			require.NoError(t, group.Wait())
-			require.Zero(t, b.count(`SELECT count(*) FROM queen.log_txns`))
+			require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_txns`))
 		})
 	}
 }
@@ -114,9 +115,9 @@ func TestNoCursorIsMadeWhileItsQueueIsBeingDeleted(t *testing.T) {
 func TestAnEmptyScanDoesNotWaitForADeletionThatWaitsForItsCursor(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	b.exec(`INSERT INTO queen.queues (id, name) VALUES (repeat('1', 32)::uuid, 'first'), (repeat('2', 32)::uuid, 'q')`)
+	b.Exec(`INSERT INTO queen.queues (id, name) VALUES (repeat('1', 32)::uuid, 'first'), (repeat('2', 32)::uuid, 'q')`)
 	b.start(b.lay("q", "p"), "g", -1)
-	b.exec(`CREATE FUNCTION queen.stop() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NEW; END';
+	b.Exec(`CREATE FUNCTION queen.stop() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NEW; END';
 		CREATE TRIGGER stop BEFORE INSERT ON queen.consumer_watermarks FOR EACH ROW EXECUTE FUNCTION queen.stop()`)
 	release := b.hold(`SELECT pg_advisory_xact_lock(1)`)
 	var group errgroup.Group
@@ -132,7 +133,7 @@ func TestAnEmptyScanDoesNotWaitForADeletionThatWaitsForItsCursor(t *testing.T) {
 	b.waiting(2)
 	release()
 	require.NoError(t, group.Wait())
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.consumer_watermarks`), "of the queue that stays")
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.consumer_watermarks`), "of the queue that stays")
 }
 
 // The refresh is stopped in the statement that locks new queues, its first after an advisory lock.
@@ -140,7 +141,7 @@ func TestARefreshDoesNotWaitForTheDeletionOfAQueueJustConfigured(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.lay("q", "p")
-	b.exec(`CREATE OR REPLACE FUNCTION queen.queue_figures_v1(p_queue UUID) RETURNS SETOF queen.stats LANGUAGE plpgsql STABLE AS $$
+	b.Exec(`CREATE OR REPLACE FUNCTION queen.queue_figures_v1(p_queue UUID) RETURNS SETOF queen.stats LANGUAGE plpgsql STABLE AS $$
 		BEGIN PERFORM pg_advisory_xact_lock(1) FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'advisory'; END $$`)
 	release := b.hold(`SELECT pg_advisory_xact_lock(1)`)
 	var group errgroup.Group
@@ -150,7 +151,7 @@ func TestARefreshDoesNotWaitForTheDeletionOfAQueueJustConfigured(t *testing.T) {
 	b.hold(`SELECT FROM queen.queues FOR UPDATE`)
 	release()
 	require.NoError(t, group.Wait())
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.stats WHERE stat_type = 'queue'`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.stats WHERE stat_type = 'queue'`))
 }
 
 // A subscription change may hold the group's records for other queues while it waits for this one.
@@ -168,7 +169,7 @@ func TestAGroupsDeletionThatWaitsForACursorHoldsNoRecord(t *testing.T) {
 	b.promptly(`SELECT FROM queen.consumer_groups_metadata FOR UPDATE`)
 	release()
 	require.NoError(t, group.Wait())
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_groups_metadata`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.consumer_groups_metadata`))
 }
 
 // Each call tries to create a row that already exists and that another transaction is updating.
@@ -187,9 +188,9 @@ func TestInsertsDoNotWaitForExistingRows(t *testing.T) {
 			b.lay("q", "other", laid{n: 1})
 			b.hold(`UPDATE queen.log_consumers SET committed = 0; UPDATE queen.log_partitions SET log_start = 0 WHERE name = 'old'`)
 			const rows = `SELECT (SELECT count(*) FROM queen.log_consumers) + (SELECT count(*) FROM queen.log_partitions)`
-			before := b.count(rows)
+			before := b.Count(rows)
 			b.promptly(call)
-			require.Equal(t, before+1, b.count(rows))
+			require.Equal(t, before+1, b.Count(rows))
 		})
 	}
 }
@@ -197,11 +198,11 @@ func TestInsertsDoNotWaitForExistingRows(t *testing.T) {
 func TestBundleWithANewPartitionDoesNotWaitForItsOtherQueues(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	b.queued(segment("held", "p", 1))
+	b.Queued(segment("held", "p", 1))
 	b.hold(`SELECT FROM queen.queues FOR UPDATE; UPDATE queen.queues SET lease_time = 5; UPDATE queen.log_partitions SET log_start = 0`)
 	b.promptly(`SELECT queen.log_push_multi_v1('{held,q}', '{p,new}', '{1,1}', ARRAY[$1::bytea, $1], '{-2,-2}', ARRAY[$1::bytea, $1],
 		p_wait_ms => 0)`, hash(2))
-	require.Equal(t, int64(2), b.count(`SELECT count(*) FROM queen.log_segments`), "the new partition is written, the held one is not")
+	require.Equal(t, int64(2), b.Count(`SELECT count(*) FROM queen.log_segments`), "the new partition is written, the held one is not")
 }
 
 // The rows are stored in the reverse of their key order, which is the lock order.
@@ -237,18 +238,18 @@ func TestDeletionsThatWaitForTheFirstRowHoldNoneOfTheOthers(t *testing.T) {
 			t.Parallel()
 			b := setupPop(t)
 			b.lay("q", "p")
-			b.exec(`INSERT INTO queen.` + c.table + c.fill)
+			b.Exec(`INSERT INTO queen.` + c.table + c.fill)
 			release := b.hold(`SELECT FROM queen.` + c.table + ` ORDER BY ` + c.key + ` LIMIT 1 FOR UPDATE`)
 			var group errgroup.Group
 			group.Go(func() error {
-				_, err := b.query(`SELECT count(*)::text FROM (` + c.remove + `) AS x`)
+				_, err := b.Query(`SELECT count(*)::text FROM (` + c.remove + `) AS x`)
 				return err
 			})
 			b.waiting(1)
 			b.promptly(`SELECT FROM queen.` + c.table + ` ORDER BY ` + c.key + ` DESC LIMIT 1 FOR UPDATE`)
 			release()
 			require.NoError(t, group.Wait())
-			require.Zero(t, b.count(`SELECT count(*) FROM queen.`+c.table))
+			require.Zero(t, b.Count(`SELECT count(*) FROM queen.`+c.table))
 		})
 	}
 }

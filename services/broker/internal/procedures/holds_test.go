@@ -21,14 +21,14 @@ func scopeOf(group, partition string) admin.TenantScope {
 
 func (b *bench) hasPauses() bool {
 	b.t.Helper()
-	return b.count(`SELECT count(*) FROM queen.queues WHERE name = 'q' AND has_pauses`) == 1
+	return b.Count(`SELECT count(*) FROM queen.queues WHERE name = 'q' AND has_pauses`) == 1
 }
 
 // Each group pauses, checks the flag and resumes, while the others try to clear it.
 func TestAQueueWithAPauseAlwaysHasItsFlag(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("q", "p", 1))
+	b.Queued(segment("q", "p", 1))
 	var groups sync.WaitGroup
 	for n := range 3 {
 		groups.Go(func() {
@@ -36,24 +36,24 @@ func TestAQueueWithAPauseAlwaysHasItsFlag(t *testing.T) {
 			for range longtest.Pick(30, 1000) {
 				_, err := b.store.Pause(t.Context(), at, time.Time{})
 				assert.NoError(t, err)
-				assert.NoError(t, b.try(purgePauses))
-				assert.NoError(t, b.try(`SELECT 1 / has_pauses::INT FROM queen.queues WHERE name = 'q'`), "the flag is set")
+				assert.NoError(t, b.Try(purgePauses))
+				assert.NoError(t, b.Try(`SELECT 1 / has_pauses::INT FROM queen.queues WHERE name = 'q'`), "the flag is set")
 				_, err = b.store.ResumePartition(t.Context(), at)
 				assert.NoError(t, err)
 			}
 		})
 	}
 	groups.Wait()
-	require.NoError(t, b.try(purgePauses))
+	require.NoError(t, b.Try(purgePauses))
 	require.False(t, b.hasPauses())
 }
 
 func TestManyHaltedPartitionsAreListedAndResumedInSteps(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("q", "free", 1))
+	b.Queued(segment("q", "free", 1))
 	n := longtest.Pick(admin.GroupStepLanes+1, 100_001)
-	b.exec(`WITH p AS (
+	b.Exec(`WITH p AS (
 			INSERT INTO queen.log_partitions (queue_id, name, last_offset)
 			SELECT id, lpad(i::TEXT, 6, '0'), 0 FROM queen.queues, generate_series(1, $1) AS i RETURNING id)
 		INSERT INTO queen.log_consumers (partition_id, consumer_group, halted_offset) SELECT id, 'g', 0 FROM p`, n)
@@ -75,7 +75,7 @@ func TestManyHaltedPartitionsAreListedAndResumedInSteps(t *testing.T) {
 	var result struct{ PartitionsResumed int }
 	require.NoError(t, json.Unmarshal(step.Answer, &result))
 	require.Equal(t, n, result.PartitionsResumed)
-	require.Zero(t, b.count(`SELECT count(halted_offset) FROM queen.log_consumers`))
+	require.Zero(t, b.Count(`SELECT count(halted_offset) FROM queen.log_consumers`))
 	require.False(t, b.hasPauses())
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // apply is like kv but returns errors, for use in goroutines.
@@ -141,7 +142,7 @@ func (b *bench) behind(change, op string) element {
 				}
 				return err
 			})
-			return waitUntilBlocked(ctx, tx, 1)
+			return sqltest.WaitUntilBlocked(ctx, tx, 1)
 		})
 	}))
 	require.NoError(b.t, group.Wait())
@@ -192,9 +193,9 @@ func TestKVRejectedWriteReportsWinningVersion(t *testing.T) {
 		{"delete without expectation, rewritten", rewrite, `{"op":"delete","ns":"n","key":"k"}`, true, element{"applied": true, "version": 500., "value": "new"}},
 	}
 	for _, c := range cases {
-		b.exec(`DELETE FROM queen.kv`)
+		b.Exec(`DELETE FROM queen.kv`)
 		if c.laid {
-			b.exec(`INSERT INTO queen.kv (namespace, key, value, version) VALUES ('n', 'k', '5', 1)`)
+			b.Exec(`INSERT INTO queen.kv (namespace, key, value, version) VALUES ('n', 'k', '5', 1)`)
 		}
 		got := b.behind(c.change, c.op)
 		for name, want := range c.want {

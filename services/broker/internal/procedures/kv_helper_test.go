@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/store"
@@ -85,23 +84,15 @@ func getOp(key string) string { return fmt.Sprintf(`{"op":"get","ns":"n","key":%
 // expired inserts a row that expired a second ago.
 func (b *bench) expired(key, value string) {
 	b.t.Helper()
-	b.exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at, created_at)
+	b.Exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at, created_at)
 		VALUES ('n', $1, $2, nextval('queen.kv_version_seq'), now() - INTERVAL '1 second', now() - INTERVAL '1 hour')`, key, value)
 }
 
 // kvDump returns the contents of the table.
 func (b *bench) kvDump() (text string) {
 	b.t.Helper()
-	b.one([]any{&text}, `SELECT COALESCE(jsonb_agg(to_jsonb(k) ORDER BY tenant_id, namespace, key), '[]')::text FROM queen.kv k`)
+	b.One([]any{&text}, `SELECT COALESCE(jsonb_agg(to_jsonb(k) ORDER BY tenant_id, namespace, key), '[]')::text FROM queen.kv k`)
 	return text
-}
-
-// sqlState returns the SQLSTATE of a database error.
-func sqlState(t *testing.T, err error) string {
-	t.Helper()
-	var pg *pgconn.PgError
-	require.ErrorAs(t, err, &pg)
-	return pg.Code
 }
 
 // repeated returns the results of calling f n times.
@@ -111,13 +102,4 @@ func repeated(n int, f func(i int) string) []string {
 		out[i] = f(i)
 	}
 	return out
-}
-
-// query runs a query that may fail and returns its single text value.
-func (b *bench) query(sql string, args ...any) (text string, err error) {
-	b.t.Helper()
-	err = b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, sql, args...).Scan(&text)
-	})
-	return text, err
 }

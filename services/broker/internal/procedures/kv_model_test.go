@@ -16,6 +16,7 @@ import (
 
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // modelOp is a generated operation that may share a statement with others.
@@ -62,8 +63,8 @@ func TestKVBatchMatchesSingleOperations(t *testing.T) {
 	b := setup(t)
 	together, alone := uuid.UUID{15: 2}, uuid.UUID{15: 3}
 	rapid.Check(t, func(r *rapid.T) {
-		b.exec(`DELETE FROM queen.kv`)
-		b.exec(`INSERT INTO queen.kv (tenant_id, namespace, key, value, version, expires_at)
+		b.Exec(`DELETE FROM queen.kv`)
+		b.Exec(`INSERT INTO queen.kv (tenant_id, namespace, key, value, version, expires_at)
 			SELECT t, 'n', k, v::jsonb, 5000000000 + row_number() OVER (), CASE WHEN k IN ('k3', 'k4') THEN now() - INTERVAL '1 hour' END
 			FROM unnest(ARRAY[$1, $2]::uuid[]) AS t, unnest(ARRAY['k1', 'k2', 'k3', 'k4'], ARRAY['5', '"x"', '7', '"dead"']) AS x (k, v)`, together, alone)
 		var ops []modelOp
@@ -104,7 +105,7 @@ func TestKVBatchMatchesSingleOperations(t *testing.T) {
 			require.Equal(r, want["expiresAt"] == nil, got[i]["expiresAt"] == nil, "%v", texts[i])
 		}
 		require.Equal(r, b.rows(alone), b.rows(together), "%v", texts)
-		require.Zero(r, b.count(`SELECT count(*) - count(DISTINCT version) FROM queen.kv WHERE tenant_id = $1`, together))
+		require.Zero(r, b.Count(`SELECT count(*) - count(DISTINCT version) FROM queen.kv WHERE tenant_id = $1`, together))
 	})
 }
 
@@ -113,7 +114,7 @@ func (b *bench) versions(tenant uuid.UUID) map[string]int64 {
 	b.t.Helper()
 	out := map[string]int64{}
 	var doc []byte
-	b.one([]any{&doc}, `SELECT COALESCE(jsonb_object_agg(key, version), '{}') FROM queen.kv WHERE tenant_id = $1`, tenant)
+	b.One([]any{&doc}, `SELECT COALESCE(jsonb_object_agg(key, version), '{}') FROM queen.kv WHERE tenant_id = $1`, tenant)
 	require.NoError(b.t, json.Unmarshal(doc, &out))
 	return out
 }
@@ -122,7 +123,7 @@ func (b *bench) versions(tenant uuid.UUID) map[string]int64 {
 func (b *bench) rows(tenant uuid.UUID) string {
 	b.t.Helper()
 	var text string
-	b.one([]any{&text}, `SELECT COALESCE(jsonb_agg(jsonb_build_array(key, value, expires_at IS NULL, expires_at > now(), created_at > now() - INTERVAL '1 minute') ORDER BY key), '[]')::text
+	b.One([]any{&text}, `SELECT COALESCE(jsonb_agg(jsonb_build_array(key, value, expires_at IS NULL, expires_at > now(), created_at > now() - INTERVAL '1 minute') ORDER BY key), '[]')::text
 		FROM queen.kv WHERE tenant_id = $1`, tenant)
 	return text
 }
@@ -142,13 +143,13 @@ func TestKVSharedStatementLocksInKeyOrder(t *testing.T) {
 				_, err := b.apply(incr("z", `"delta":1`), incr("m", `"delta":1`), incr("a", `"delta":1`), incr("b", `"delta":1`))
 				return err
 			})
-			if err := waitUntilBlocked(ctx, tx, 1); err != nil {
+			if err := sqltest.WaitUntilBlocked(ctx, tx, 1); err != nil {
 				return err
 			}
-			_, err := b.query(`SELECT 'free' FROM queen.kv WHERE key = 'z' FOR UPDATE NOWAIT`)
+			_, err := b.Query(`SELECT 'free' FROM queen.kv WHERE key = 'z' FOR UPDATE NOWAIT`)
 			require.NoError(t, err, "it waits for m and does not hold z")
-			_, err = b.query(`SELECT 'free' FROM queen.kv WHERE key = 'a' FOR UPDATE NOWAIT`)
-			require.Equal(t, "55P03", sqlState(t, err))
+			_, err = b.Query(`SELECT 'free' FROM queen.kv WHERE key = 'a' FOR UPDATE NOWAIT`)
+			require.Equal(t, "55P03", sqltest.SQLState(t, err))
 			return nil
 		})
 	}))
@@ -167,7 +168,7 @@ func TestKVTogetherGivesUpOnLockedKey(t *testing.T) {
 				return err
 			}
 			_, err := b.store.KVTogether(ctx, store.DefaultTenant(), ops)
-			require.Equal(t, "55P03", sqlState(t, err))
+			require.Equal(t, "55P03", sqltest.SQLState(t, err))
 			require.False(t, sqlcall.Ambiguous(err))
 			return nil
 		})

@@ -21,12 +21,12 @@ func TestKVQuotas(t *testing.T) {
 	}
 	require.Empty(t, quotas(10))
 	tenant := func(n byte) uuid.UUID { return uuid.UUID{15: n} }
-	b.exec(`INSERT INTO queen.kv_quota (tenant_id, enabled, max_rows, max_bytes, max_timers, max_timer_horizon_s, max_reads_per_sec, max_writes_per_sec) VALUES
+	b.Exec(`INSERT INTO queen.kv_quota (tenant_id, enabled, max_rows, max_bytes, max_timers, max_timer_horizon_s, max_reads_per_sec, max_writes_per_sec) VALUES
 		($1, TRUE, 100, 1000, 10, 60, 5, 6), ($2, FALSE, 100, NULL, NULL, NULL, NULL, NULL), ($3, TRUE, NULL, NULL, 10, NULL, NULL, NULL)`, tenant(1), tenant(2), tenant(3))
-	b.exec(`INSERT INTO queen.kv_usage (tenant_id, computed_at, kv_rows, kv_bytes, timer_rows) VALUES
+	b.Exec(`INSERT INTO queen.kv_usage (tenant_id, computed_at, kv_rows, kv_bytes, timer_rows) VALUES
 		($1, '2030-01-01T00:00:00.123456Z', 20, 10, 1), ($2, now(), 50, 1, 0), ($3, now(), 500, 5, 9), ($4, now(), 1, 1, 1), ($5, now(), 2, 1, 1)`,
 		tenant(1), tenant(2), tenant(3), tenant(4), tenant(5))
-	b.exec(`INSERT INTO queen.kv_quota (tenant_id) VALUES ($1)`, tenant(6))
+	b.Exec(`INSERT INTO queen.kv_quota (tenant_id) VALUES ($1)`, tenant(6))
 	all := quotas(10)
 	var order []byte
 	for _, q := range all {
@@ -59,8 +59,8 @@ func TestKVSwitches(t *testing.T) {
 	require.NoError(t, b.store.SetFlags(t.Context(), store.KVSwitchChange{KV: ptr(true), TimersSchedule: ptr(false)}.Flags()))
 	require.Equal(t, store.KVSwitches{KV: true}, read())
 	var value json.RawMessage
-	b.one([]any{&value}, `SELECT value FROM queen.system_state WHERE key = 'timers_fire_enabled'`)
+	b.One([]any{&value}, `SELECT value FROM queen.system_state WHERE key = 'timers_fire_enabled'`)
 	require.JSONEq(t, `{"enabled":false}`, string(value))
-	b.exec(`UPDATE queen.system_state SET value = '{}' WHERE key = 'timers_fire_enabled'`)
+	b.Exec(`UPDATE queen.system_state SET value = '{}' WHERE key = 'timers_fire_enabled'`)
 	require.True(t, read().TimersFire)
 }

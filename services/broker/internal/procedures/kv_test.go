@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // This checks the result and the stored value of every write on an absent, an expired and a live
@@ -71,11 +72,11 @@ func TestKVWrites(t *testing.T) {
 	}
 	for _, c := range cases {
 		name := c.state + ": " + c.op
-		b.exec(`DELETE FROM queen.kv`)
+		b.Exec(`DELETE FROM queen.kv`)
 		switch c.state {
 		case "expired":
 			b.expired("k", `"dead"`)
-			b.one([]any{&live}, `SELECT version FROM queen.kv`)
+			b.One([]any{&live}, `SELECT version FROM queen.kv`)
 		case "live":
 			live = b.kv(put("k", `"value":{"a":1},"forever":true`))[0].version(t)
 		case "number":
@@ -118,7 +119,7 @@ func TestKVWrites(t *testing.T) {
 		}
 		found := b.kv(getOp("k"))[0]
 		require.Equal(t, c.after != gone || got.Op == "put" && c.reason == "", found["found"], name)
-		text, err := b.query(`SELECT COALESCE((SELECT value::text FROM queen.kv WHERE key = 'k' AND (expires_at IS NULL OR expires_at > now())), 'null')`)
+		text, err := b.Query(`SELECT COALESCE((SELECT value::text FROM queen.kv WHERE key = 'k' AND (expires_at IS NULL OR expires_at > now())), 'null')`)
 		require.NoError(t, err)
 		require.Equal(t, compact(c.after), compact(text), name)
 	}
@@ -149,9 +150,9 @@ func TestKVGet(t *testing.T) {
 func TestKVExpiryIsExclusive(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at) VALUES ('n', 'k', '1', 1, '2030-01-01T00:00:00Z')`)
+	b.Exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at) VALUES ('n', 'k', '1', 1, '2030-01-01T00:00:00Z')`)
 	at := func(instant, ops string) []element {
-		answer, err := b.query(`SELECT queen.kv_apply_v1($1, $2, $3::text::timestamptz, FALSE)`, ops, store.DefaultTenant(), instant)
+		answer, err := b.Query(`SELECT queen.kv_apply_v1($1, $2, $3::text::timestamptz, FALSE)`, ops, store.DefaultTenant(), instant)
 		require.NoError(t, err)
 		var all []element
 		require.NoError(t, json.Unmarshal([]byte(answer), &all))
@@ -170,7 +171,7 @@ func TestKVExpiryIsExclusive(t *testing.T) {
 	require.Equal(t, "exists", at("2029-12-31T23:59:59.999999Z", `[{"op":"putIfAbsent","ns":"n","key":"k","value":1,"forever":true}]`)[0]["reason"])
 	require.Equal(t, true, at("2030-01-01T00:00:00Z", `[{"op":"putIfAbsent","ns":"n","key":"k","value":1,"ttlSeconds":60}]`)[0]["applied"])
 	var expires string
-	b.one([]any{&expires}, `SELECT queen.iso_us_v1(expires_at) FROM queen.kv`)
+	b.One([]any{&expires}, `SELECT queen.iso_us_v1(expires_at) FROM queen.kv`)
 	require.Equal(t, "2030-01-01T00:01:00.000000Z", expires, "from the instant of the call")
 }
 
@@ -180,14 +181,14 @@ func TestKVTimestampsAcrossExpiry(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	born := func(key string) (fresh, forever bool) {
-		b.one([]any{&fresh, &forever}, `SELECT created_at > now() - INTERVAL '30 minutes', expires_at IS NULL FROM queen.kv WHERE key = $1`, key)
+		b.One([]any{&fresh, &forever}, `SELECT created_at > now() - INTERVAL '30 minutes', expires_at IS NULL FROM queen.kv WHERE key = $1`, key)
 		return fresh, forever
 	}
 	for _, op := range []string{
 		put("k", `"value":2,"ttlSeconds":9`), put("k", `"value":2,"ttlSeconds":9,"expect":1`), `{"op":"incr","ns":"n","key":"k","delta":1,"ttlSeconds":9}`,
 	} {
-		b.exec(`DELETE FROM queen.kv`)
-		b.exec(`INSERT INTO queen.kv (namespace, key, value, version, created_at) VALUES ('n', 'k', '1', 1, now() - INTERVAL '1 hour')`)
+		b.Exec(`DELETE FROM queen.kv`)
+		b.Exec(`INSERT INTO queen.kv (namespace, key, value, version, created_at) VALUES ('n', 'k', '1', 1, now() - INTERVAL '1 hour')`)
 		require.Equal(t, true, b.kv(op)[0]["applied"], op)
 		fresh, forever := born("k")
 		require.False(t, fresh, op)
@@ -196,13 +197,13 @@ func TestKVTimestampsAcrossExpiry(t *testing.T) {
 	for _, op := range []string{
 		put("k", `"value":2,"forever":true`), `{"op":"putIfAbsent","ns":"n","key":"k","value":2,"forever":true}`, incr("k", `"delta":1`),
 	} {
-		b.exec(`DELETE FROM queen.kv`)
+		b.Exec(`DELETE FROM queen.kv`)
 		b.expired("k", `"text"`)
 		require.Equal(t, true, b.kv(op)[0]["applied"], op)
 		fresh, forever := born("k")
 		require.True(t, fresh && forever, "%s: a new life with an expiry of its own", op)
 	}
-	b.exec(`DELETE FROM queen.kv`)
+	b.Exec(`DELETE FROM queen.kv`)
 	b.expired("k", `1`)
 	require.Equal(t, "absent", b.kv(`{"op":"delete","ns":"n","key":"k"}`)[0]["reason"])
 	require.Equal(t, "[]", b.kvDump(), "an expired row is removed all the same")
@@ -299,7 +300,7 @@ func TestKVGetPrefix(t *testing.T) {
 func TestKVPagesEndWithTheirPrefix(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	b.exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'n', 'a' || g, '1', g FROM generate_series(1, 5) AS g`)
+	b.Exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'n', 'a' || g, '1', g FROM generate_series(1, 5) AS g`)
 	session, err := b.db.Session(t.Context())
 	require.NoError(t, err)
 	defer func() { _ = session.Close(t.Context()) }()
@@ -314,7 +315,7 @@ func TestKVPagesEndWithTheirPrefix(t *testing.T) {
 		_, err := session.Exec(t.Context(), call)
 		require.NoError(t, err)
 	}
-	b.exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'n', 'b' || g, '1', g FROM generate_series(1, 5000) AS g ON CONFLICT DO NOTHING`)
+	b.Exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'n', 'b' || g, '1', g FROM generate_series(1, 5000) AS g ON CONFLICT DO NOTHING`)
 	for _, call := range calls {
 		require.Less(t, b.rowsRead(session, "kv", call), int64(20), call)
 	}
@@ -324,9 +325,9 @@ func TestKVPagesEndWithTheirPrefix(t *testing.T) {
 func TestKVReadBudget(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`INSERT INTO queen.kv (namespace, key, value, version)
+	b.Exec(`INSERT INTO queen.kv (namespace, key, value, version)
 		SELECT 'n', 'k' || lpad(g::text, 3, '0'), to_jsonb(repeat('x', 65534)), g FROM generate_series(1, 70) AS g`)
-	b.exec(`INSERT INTO queen.kv (namespace, key, value, version) VALUES ('n', 'small', '1', 1)`)
+	b.Exec(`INSERT INTO queen.kv (namespace, key, value, version) VALUES ('n', 'small', '1', 1)`)
 	asked := make([]string, 0, 72)
 	for i := range 70 {
 		asked = append(asked, fmt.Sprintf(`"k%03d"`, i+1))
@@ -373,12 +374,12 @@ func TestKVNumbersStayWithinTheSizeOfAValue(t *testing.T) {
 	out, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{incr("k", `"delta":1e65535`)}))
 	require.NoError(t, err)
 	require.Contains(t, string(out[len(out)-100:]), `"applied": true`)
-	before := b.count(`SELECT version FROM queen.kv`)
+	before := b.Count(`SELECT version FROM queen.kv`)
 	_, err = b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{incr("k", `"delta":0.5`)}))
 	var rejected *store.KVRequestError
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, "kv_value_too_large", rejected.Reason)
-	require.Equal(t, before, b.count(`SELECT version FROM queen.kv`))
+	require.Equal(t, before, b.Count(`SELECT version FROM queen.kv`))
 }
 
 // A required write that is not applied rolls back the whole call.
@@ -403,7 +404,7 @@ func TestKVRequired(t *testing.T) {
 		_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{getOp("a"), put("zzz", `"value":1,"forever":true`), put("0", `"value":1,"forever":true`), c.op}))
 		var lost *store.KVPreconditionError
 		require.ErrorAs(t, err, &lost, c.op)
-		require.Equal(t, "23514", sqlState(t, err), c.op)
+		require.Equal(t, "23514", sqltest.SQLState(t, err), c.op)
 		require.True(t, lost.Known, c.op)
 		require.Equal(t, 3, lost.Index, c.op)
 		require.Equal(t, c.reason, lost.Reason, c.op)
@@ -451,7 +452,7 @@ func TestKVVersionsAreUniqueAndLow(t *testing.T) {
 		seen[v] = true
 	}
 	var cache, start int64
-	b.one([]any{&cache, &start}, `SELECT cache_size, start_value FROM pg_sequences WHERE schemaname = 'queen' AND sequencename = 'kv_version_seq'`)
+	b.One([]any{&cache, &start}, `SELECT cache_size, start_value FROM pg_sequences WHERE schemaname = 'queen' AND sequencename = 'kv_version_seq'`)
 	require.Equal(t, []int64{1000, 1}, []int64{cache, start})
 }
 
@@ -497,7 +498,7 @@ func TestKVList(t *testing.T) {
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, "kv_bad_namespace", rejected.Reason)
 
-	b.exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'many', 'k' || g, '1', g FROM generate_series(1, 1001) AS g`)
+	b.Exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'many', 'k' || g, '1', g FROM generate_series(1, 1001) AS g`)
 	doc, err = b.store.KVList(t.Context(), store.DefaultTenant(), kv.KVPage{Namespace: "many", Limit: 5000})
 	require.NoError(t, err)
 	require.Len(t, object(t, doc)["rows"], 1000)
@@ -509,7 +510,7 @@ func TestKVList(t *testing.T) {
 func TestKVNamespaces(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at) VALUES
+	b.Exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at) VALUES
 		('b', 'k', '1', 1, now() - INTERVAL '1 day'), ('b', 'l', '1', 2, NULL), ('a-', 'k', '1', 3, NULL), ('a.', 'k', '1', 4, NULL)`)
 	doc, err := b.store.KVNamespaces(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()))
 	require.NoError(t, err)
@@ -543,7 +544,7 @@ func TestKVHelpersAcceptEveryInput(t *testing.T) {
 		`COALESCE(queen.kv_limit_v1(NULL), 0)`:                              "100",
 		`(SELECT count(*) FROM generate_series(1, 5000) AS g WHERE queen.kv_prefix_end_v1('x' || chr(g) COLLATE "C") > 'x' || chr(g))`: "5000",
 	} {
-		got, err := b.query(`SELECT (` + call + `)::text`)
+		got, err := b.Query(`SELECT (` + call + `)::text`)
 		require.NoError(t, err, call)
 		require.Equal(t, want, got, call)
 	}
@@ -553,11 +554,11 @@ func TestKVHelpersAcceptEveryInput(t *testing.T) {
 		`queen.kv_check_names_v1('n', repeat('k', 513))`:  "22001",
 		`queen.kv_check_names_v1(repeat('n', 9999), 'k')`: "22023",
 	} {
-		require.Equal(t, state, sqlState(t, b.try(`SELECT (`+call+`)::text`)), call)
+		require.Equal(t, state, sqltest.SQLState(t, b.Try(`SELECT (`+call+`)::text`)), call)
 	}
-	require.Zero(t, b.count(`SELECT count(*) FROM pg_proc WHERE pronamespace = 'queen'::regnamespace AND (proname LIKE 'kv\_%' OR proname LIKE 'log\_timer%')
+	require.Zero(t, b.Count(`SELECT count(*) FROM pg_proc WHERE pronamespace = 'queen'::regnamespace AND (proname LIKE 'kv\_%' OR proname LIKE 'log\_timer%')
 		AND (prosecdef OR NOT has_function_privilege('public', oid, 'EXECUTE'))`), "everybody may, with their own rights")
-	require.EqualValues(t, 4, b.count(`SELECT count(*) FROM pg_proc WHERE pronamespace = 'queen'::regnamespace AND proargnames IS NULL AND provolatile = 'i'
+	require.EqualValues(t, 4, b.Count(`SELECT count(*) FROM pg_proc WHERE pronamespace = 'queen'::regnamespace AND proargnames IS NULL AND provolatile = 'i'
 		AND proname IN ('kv_live_v1', 'kv_num_v1', 'kv_prefix_end_v1', 'kv_check_names_v1')`), "known by a list of types")
 }
 
@@ -566,7 +567,7 @@ func TestKVShards(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.kv(put("a", `"value":1,"forever":true`), put("b", `"value":1,"forever":true`))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.kv WHERE shard <> hashtextextended(key, 0) & 63`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.kv WHERE shard <> hashtextextended(key, 0) & 63`))
 }
 
 // Names are compared and ordered bytewise, regardless of the database's collation.
@@ -574,7 +575,7 @@ func TestKVNamesAreCollatedByBytes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	var columns string
-	b.one([]any{&columns}, `SELECT string_agg(a.attname, ' ' ORDER BY a.attname) FROM pg_attribute AS a JOIN pg_collation AS c ON c.oid = a.attcollation
+	b.One([]any{&columns}, `SELECT string_agg(a.attname, ' ' ORDER BY a.attname) FROM pg_attribute AS a JOIN pg_collation AS c ON c.oid = a.attcollation
 		WHERE a.attrelid IN ('queen.kv'::regclass, 'queen.log_timers'::regclass) AND c.collname = 'C'`)
 	require.Equal(t, "key namespace queue timer_key", columns)
 }
@@ -583,7 +584,7 @@ func TestPublicHasNoPrivilegeOnKeysOrTimers(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for _, table := range []string{"kv", "kv_quota", "kv_usage", "log_timers"} {
-		require.Zero(t, b.count(`SELECT count(*) WHERE has_table_privilege('public', $1, 'SELECT, INSERT, UPDATE, DELETE')`, "queen."+table), table)
+		require.Zero(t, b.Count(`SELECT count(*) WHERE has_table_privilege('public', $1, 'SELECT, INSERT, UPDATE, DELETE')`, "queen."+table), table)
 	}
-	require.Zero(t, b.count(`SELECT count(*) WHERE has_sequence_privilege('public', 'queen.kv_version_seq', 'USAGE, SELECT')`))
+	require.Zero(t, b.Count(`SELECT count(*) WHERE has_sequence_privilege('public', 'queen.kv_version_seq', 'USAGE, SELECT')`))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // This covers every validation rule, with both sides of each limit. An empty reason means that the
@@ -122,7 +123,7 @@ func TestKVOperationsAreValidated(t *testing.T) {
 	for _, c := range cases {
 		// A single operation and a batch take different code paths.
 		for _, ops := range [][]string{{c.op}, {getOp("other"), c.op}} {
-			b.exec(`DELETE FROM queen.kv`)
+			b.Exec(`DELETE FROM queen.kv`)
 			out, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list(ops))
 			if c.reason == "" {
 				require.NoError(t, err, c.name)
@@ -134,7 +135,7 @@ func TestKVOperationsAreValidated(t *testing.T) {
 			require.Equal(t, c.reason, rejected.Reason, c.name)
 			large := strings.HasSuffix(c.reason, "_too_large")
 			require.Equal(t, large, rejected.TooLarge, c.name)
-			require.Equal(t, map[bool]string{false: "22023", true: "22001"}[large], sqlState(t, err), c.name)
+			require.Equal(t, map[bool]string{false: "22023", true: "22001"}[large], sqltest.SQLState(t, err), c.name)
 			require.Contains(t, rejected.Detail, fmt.Sprintf("operation %d: ", len(ops)-1), c.name)
 			require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err), c.name)
 		}
@@ -190,7 +191,7 @@ func TestKVCallsAreBounded(t *testing.T) {
 		{"also when it is another", string(list([]string{incr("k", `"delta":1`), `5`, incr("k", `"delta":1`)})), false, "kv_bad_request"},
 	}
 	for _, c := range cases {
-		b.exec(`DELETE FROM queen.kv`)
+		b.Exec(`DELETE FROM queen.kv`)
 		answer, err := b.kvRaw(c.ops, c.inWire)
 		if c.reason == "" {
 			require.NoError(t, err, c.name)
@@ -198,7 +199,7 @@ func TestKVCallsAreBounded(t *testing.T) {
 			continue
 		}
 		require.ErrorContains(t, err, c.reason, c.name)
-		require.Equal(t, "22023", sqlState(t, err), c.name)
+		require.Equal(t, "22023", sqltest.SQLState(t, err), c.name)
 	}
 	require.Empty(t, b.kv(), "an empty array returns an empty array")
 
@@ -210,7 +211,7 @@ func TestKVCallsAreBounded(t *testing.T) {
 		`SELECT queen.kv_apply_v1('[]', NULL)`, `SELECT queen.kv_apply_v1('[{"op":"get","ns":"n","key":"k"}]', NULL)`,
 		`SELECT queen.kv_list_v1(NULL, 'n')`, `SELECT queen.kv_namespaces_v1(NULL)`,
 	} {
-		require.ErrorContains(t, b.try(call), "kv_bad_request", call)
+		require.ErrorContains(t, b.Try(call), "kv_bad_request", call)
 	}
 }
 
@@ -263,17 +264,10 @@ func TestKVTenantsAreIsolated(t *testing.T) {
 	require.Equal(t, true, b.kv(getOp("k"))[0]["found"])
 }
 
-// try runs a statement that may fail.
-func (b *bench) try(sql string, args ...any) error {
-	b.t.Helper()
-	_, err := b.query(sql, args...)
-	return err
-}
-
 func TestKVPassesServerErrorsThrough(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`ALTER TABLE queen.kv RENAME TO kv_gone`)
+	b.Exec(`ALTER TABLE queen.kv RENAME TO kv_gone`)
 	_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{getOp("k")}))
 	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
 	require.NotErrorAs(t, err, new(*store.KVRequestError))

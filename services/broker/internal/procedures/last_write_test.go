@@ -20,11 +20,11 @@ import (
 // idle makes the last write of every partition older.
 func (b *bench) idle(by time.Duration) {
 	b.t.Helper()
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = last_write_at - $1::interval, written_at = written_at - $1,
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = last_write_at - $1::interval, written_at = written_at - $1,
 		oldest_live_at = oldest_live_at - $1, oldest_txn_at = oldest_txn_at - $1`, by)
-	b.exec(`UPDATE queen.log_segments SET created_at = created_at - $1::interval`, by)
-	b.exec(`UPDATE queen.log_txns SET created_at = created_at - $1::interval`, by)
-	b.exec(`UPDATE queen.log_writes SET written_at = written_at - $1::interval`, by)
+	b.Exec(`UPDATE queen.log_segments SET created_at = created_at - $1::interval`, by)
+	b.Exec(`UPDATE queen.log_txns SET created_at = created_at - $1::interval`, by)
+	b.Exec(`UPDATE queen.log_writes SET written_at = written_at - $1::interval`, by)
 }
 
 // heapOnly returns the number of HOT updates of partitions that a statement makes.
@@ -46,11 +46,11 @@ func TestPushesToIdlePartitionsAreHeapOnlyUpdates(t *testing.T) {
 	b := setupPop(t)
 	const partitions = 10 // all their versions fit one page
 	for i := range partitions {
-		b.queued(segment("q", fmt.Sprint(i), 1))
+		b.Queued(segment("q", fmt.Sprint(i), 1))
 	}
 	const push = `SELECT queen.log_push_one_v1('q', name, 1, $1, -2, 'x') FROM queen.log_partitions`
 	b.idle(5 * time.Second)
-	b.exec(`VACUUM FULL queen.log_partitions`)
+	b.Exec(`VACUUM FULL queen.log_partitions`)
 	require.Equal(t, partitions, b.heapOnly(push, hash(2)))
 	b.idle(time.Minute)
 	require.Zero(t, b.heapOnly(push, hash(2)))
@@ -64,9 +64,9 @@ func TestThePushThatCreatesAPartitionIsAHeapOnlyUpdate(t *testing.T) {
 	for try := 0; b.heapOnly(push, fmt.Sprint(try), hash(1), store.DefaultTenant()) == 0; try++ {
 		require.Less(t, try, 200)
 	}
-	b.exec(`SELECT queen.log_provision_v1(ARRAY[$1, $1]::uuid[], '{q,q}', '{empty,later}')`, store.DefaultTenant())
-	b.push(segment("q", "new", 1), segment("q", "later", 1), segment("q", "0", 1))
-	require.Zero(t, b.count(countMisdated))
+	b.Exec(`SELECT queen.log_provision_v1(ARRAY[$1, $1]::uuid[], '{q,q}', '{empty,later}')`, store.DefaultTenant())
+	b.Push(segment("q", "new", 1), segment("q", "later", 1), segment("q", "0", 1))
+	require.Zero(t, b.Count(countMisdated))
 }
 
 // countMisdated counts the partitions whose times are not those of their only segment.
@@ -85,23 +85,23 @@ func TestTheSegmentOfANewPartitionIsDatedAfterAWait(t *testing.T) {
 	}()
 	b.waiting(1)
 	var released time.Time
-	b.one([]any{&released}, `SELECT clock_timestamp() FROM pg_sleep(0.021)`)
+	b.One([]any{&released}, `SELECT clock_timestamp() FROM pg_sleep(0.021)`)
 	release()
 	require.NoError(t, <-pushed)
-	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.log_segments WHERE created_at > $1`, released))
-	require.Zero(t, b.count(countMisdated))
+	require.EqualValues(t, 2, b.Count(`SELECT count(*) FROM queen.log_segments WHERE created_at > $1`, released))
+	require.Zero(t, b.Count(countMisdated))
 }
 
 func TestLastWriteAtLagsByAtMostAMinute(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(minted(1))
+	b.Queued(minted(1))
 	// A time in the future makes the previous write, not the clock, decide the timestamp.
 	at := time.Now().Add(time.Hour).Truncate(time.Second)
 	for lag, moves := range map[time.Duration]bool{0: false, time.Minute: false, time.Minute + time.Millisecond: true} {
-		b.exec(`UPDATE queen.log_partitions SET last_write_at = $1, written_at = $2`, at, at.Add(lag))
-		require.WithinDuration(t, at.Add(lag), b.queued(minted(2)).CreatedAt, 0)
-		require.Equal(t, moves, b.count(`SELECT count(*) FROM queen.log_partitions WHERE last_write_at <> $1`, at) == 1, "%s", lag)
+		b.Exec(`UPDATE queen.log_partitions SET last_write_at = $1, written_at = $2`, at, at.Add(lag))
+		require.WithinDuration(t, at.Add(lag), b.Queued(minted(2)).CreatedAt, 0)
+		require.Equal(t, moves, b.Count(`SELECT count(*) FROM queen.log_partitions WHERE last_write_at <> $1`, at) == 1, "%s", lag)
 	}
 }
 
@@ -109,10 +109,10 @@ func TestAWriteThatLeavesTheIndexAloneIsFound(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	ctx, tenant := t.Context(), store.DefaultTenant()
-	b.push(segment("q", "written", 1), segment("q", "idle", 1))
+	b.Push(segment("q", "written", 1), segment("q", "idle", 1))
 	require.Len(t, b.wildcard("q", store.Pop{Tenant: tenant, Group: "g", Budget: 9, AutoAck: true, SubMode: "all"}), 2)
 	b.idle(30 * time.Second)
-	written := b.queued(segment("q", "written", 2))
+	written := b.Queued(segment("q", "written", 2))
 	before := written.CreatedAt.Add(-time.Second)
 
 	recent := b.recentPartitions([]store.HotlistRing{{Tenant: tenant, Queue: "q", Group: "g"}}, 20, 10)
@@ -124,19 +124,19 @@ func TestAWriteThatLeavesTheIndexAloneIsFound(t *testing.T) {
 	detail := read[struct{ LastWriteAt time.Time }](t)(b.store.PartitionDetail(ctx, tenant, "q", "written"))
 	require.WithinDuration(t, written.CreatedAt, detail.LastWriteAt, time.Millisecond)
 
-	require.EqualValues(t, 1, b.count(`SELECT n.r_next FROM queen.log_partitions AS p, queen.log_next_at_v1(p, $1) AS n WHERE p.name = 'written'`, before),
+	require.EqualValues(t, 1, b.Count(`SELECT n.r_next FROM queen.log_partitions AS p, queen.log_next_at_v1(p, $1) AS n WHERE p.name = 'written'`, before),
 		"the start of a subscription")
 
 	// The search of a wildcard pop begins two minutes before its watermark.
-	b.exec(`INSERT INTO queen.consumer_watermarks (queue_id, consumer_group, last_empty_scan_at, updated_at) SELECT id, 'g', $1, now() FROM queen.queues
+	b.Exec(`INSERT INTO queen.consumer_watermarks (queue_id, consumer_group, last_empty_scan_at, updated_at) SELECT id, 'g', $1, now() FROM queen.queues
 		ON CONFLICT (queue_id, consumer_group) DO UPDATE SET last_empty_scan_at = $1`, before.Add(2*time.Minute))
 	require.Equal(t, []span{{"written", 1, 1}}, b.wildcard("q", store.Pop{Tenant: tenant, Group: "g", Budget: 9, AutoAck: true}))
 
-	b.exec(`DELETE FROM queen.log_segments`)
-	b.exec(`DELETE FROM queen.log_consumers`)
-	b.exec(`UPDATE queen.log_partitions SET created_at = 'epoch'`)
+	b.Exec(`DELETE FROM queen.log_segments`)
+	b.Exec(`DELETE FROM queen.log_consumers`)
+	b.Exec(`UPDATE queen.log_partitions SET created_at = 'epoch'`)
 	var unused []string
-	b.one([]any{&unused}, `SELECT array_agg(name) FROM queen.log_partitions WHERE queen.log_partition_dead_v1(id, $1)`, before)
+	b.One([]any{&unused}, `SELECT array_agg(name) FROM queen.log_partitions WHERE queen.log_partition_dead_v1(id, $1)`, before)
 	require.Equal(t, []string{"idle"}, unused, "the cleanup")
 }
 
@@ -151,7 +151,7 @@ func TestChangedPartitionsAreOrderedByTheirExactTimes(t *testing.T) {
 		names = append(names, fmt.Sprint(99-i))
 		written := start.Add(time.Duration(i) * 7 * time.Second)
 		b.partitionAt("q", names[i], written.Add(-time.Duration(r.IntN(61))*time.Second))
-		b.exec(`UPDATE queen.log_partitions SET written_at = $2 WHERE name = $1`, names[i], written)
+		b.Exec(`UPDATE queen.log_partitions SET written_at = $2 WHERE name = $1`, names[i], written)
 	}
 	since := start.Add(70 * time.Second)
 	for _, limit := range []int{1, 2, 7, 20, 21} {
@@ -163,17 +163,17 @@ func TestTheRecordOfPushesIsPurgedAfterAMinute(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for _, age := range []time.Duration{-time.Hour, 0, 30 * time.Second, 61 * time.Second} {
-		b.exec(`INSERT INTO queen.log_writes VALUES (now() - $1::interval, '{}', '{}', '{}')`, age)
+		b.Exec(`INSERT INTO queen.log_writes VALUES (now() - $1::interval, '{}', '{}', '{}')`, age)
 	}
-	require.EqualValues(t, 2, b.count(`SELECT queen.metrics_purge_v1(now() - interval '1 day', 10) + queen.system_metrics_purge_v1(now() - interval '1 day', 10)`))
-	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.log_writes WHERE written_at BETWEEN now() - interval '1 minute' AND now()`))
+	require.EqualValues(t, 2, b.Count(`SELECT queen.metrics_purge_v1(now() - interval '1 day', 10) + queen.system_metrics_purge_v1(now() - interval '1 day', 10)`))
+	require.EqualValues(t, 2, b.Count(`SELECT count(*) FROM queen.log_writes WHERE written_at BETWEEN now() - interval '1 minute' AND now()`))
 }
 
 func TestTheWatchQueryLeavesOutOnlyKnownPushes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	first := b.push(segment("q", "a", 1, 2), segment("q", "b", 1))
-	second := b.push(segment("q", "a", 3), segment("q", "c", 1))
+	first := b.Push(segment("q", "a", 1, 2), segment("q", "b", 1))
+	second := b.Push(segment("q", "a", 3), segment("q", "c", 1))
 	watch := func(known ...store.KnownPush) (names []string) {
 		rings := []store.HotlistRing{{Tenant: store.DefaultTenant(), Queue: "q", Group: "g"}}
 		states, err := b.store.HotlistWatch(t.Context(), rings, known, time.Minute, 10, 0)

@@ -47,7 +47,7 @@ func TestTheLockOrderHoldsForAnyCallsAtOnce(t *testing.T) {
 	const sessions = 8
 	calls := longtest.Pick(8, 30)
 	s := &swarm{bench: setup(t)}
-	s.exec(randomPauses)
+	s.Exec(randomPauses)
 	kinds := s.kinds()
 	for _, kindsAtOnce := range longtest.Pick([]int{2}, []int{1, 2}) {
 		for some := range slices.Chunk(shuffled(slices.Collect(maps.Keys(kinds))), kindsAtOnce) {
@@ -55,7 +55,7 @@ func TestTheLockOrderHoldsForAnyCallsAtOnce(t *testing.T) {
 			some = append([]string{"push", "consume", "delete queue"}, slices.Repeat(some, 4/kindsAtOnce)...)
 			// With so few queues, a pop locks a whole queue or group only if its lock limit is
 			// low.
-			s.exec(fmt.Sprintf(`CREATE OR REPLACE FUNCTION queen.log_pop_locks_max_v1() RETURNS INTEGER
+			s.Exec(fmt.Sprintf(`CREATE OR REPLACE FUNCTION queen.log_pop_locks_max_v1() RETURNS INTEGER
 				LANGUAGE sql IMMUTABLE AS 'SELECT %d'`, oneOf(2, 8, 70)))
 			all, ctx := errgroup.WithContext(t.Context())
 			for range sessions {
@@ -73,7 +73,7 @@ func TestTheLockOrderHoldsForAnyCallsAtOnce(t *testing.T) {
 		}
 	}
 	require.Positive(t, s.claimed.Load())
-	require.Zero(t, s.count(`SELECT count(*) FROM (SELECT partition_id FROM queen.log_txns UNION SELECT partition_id FROM queen.log_dlq) AS t
+	require.Zero(t, s.Count(`SELECT count(*) FROM (SELECT partition_id FROM queen.log_txns UNION SELECT partition_id FROM queen.log_dlq) AS t
 		WHERE NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = t.partition_id)`), "rows without a partition")
 }
 
@@ -152,7 +152,7 @@ func (s *swarm) kinds() map[string]func(context.Context) error {
 			case 3:
 				return errors.Join(failure(s.store.BeginSkip(ctx, at, nil)), s.store.EndSkip(ctx, at))
 			}
-			return s.try(purgePauses)
+			return s.Try(purgePauses)
 		},
 		"subscribe": func(ctx context.Context) error {
 			return failure(s.store.Subscribe(ctx, tenant, s.group(), time.Unix(rand.Int64N(1000), 0)))

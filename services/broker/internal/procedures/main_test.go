@@ -1,8 +1,6 @@
 package procedures_test
 
 import (
-	"context"
-	"crypto/rand"
 	"encoding/binary"
 	"encoding/json"
 	"flag"
@@ -11,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
@@ -32,58 +29,23 @@ func TestMain(m *testing.M) {
 
 // bench is one cloned database with a Store over it.
 type bench struct {
+	*sqltest.Bench
 	t     *testing.T
 	db    *pgdb.DB
 	store *calls.All
 }
 
+func benchOn(t *testing.T, db *pgdb.DB) *bench {
+	return &bench{sqltest.On(t, db), t, db, calls.New(db)}
+}
+
 func setup(t *testing.T) *bench {
 	t.Helper()
 	db := pgtest.New(t)
-	b := &bench{t: t, db: db, store: calls.New(db)}
+	b := benchOn(t, db)
 	// Most tests push to a new queue, and fail a message only to get it again or to make a dead letter.
-	b.exec(`ALTER TABLE queen.queues ALTER retry_limit SET DEFAULT 3, ALTER retry_delay SET DEFAULT 0, ALTER retry_backoff SET DEFAULT 1`)
+	b.Exec(`ALTER TABLE queen.queues ALTER retry_limit SET DEFAULT 3, ALTER retry_delay SET DEFAULT 0, ALTER retry_backoff SET DEFAULT 1`)
 	return b
-}
-
-// exec runs a statement that must succeed.
-func (b *bench) exec(sql string, args ...any) {
-	b.t.Helper()
-	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		_, err := conn.Exec(ctx, sql, args...)
-		return err
-	}))
-}
-
-// one scans the single row of a query that must succeed.
-func (b *bench) one(dest []any, sql string, args ...any) {
-	b.t.Helper()
-	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, sql, args...).Scan(dest...)
-	}))
-}
-
-func (b *bench) count(sql string, args ...any) (n int64) {
-	b.t.Helper()
-	b.one([]any{&n}, sql, args...)
-	return n
-}
-
-// push pushes segments in one call, which must succeed.
-func (b *bench) push(segs ...store.PushSegment) []store.PushVerdict {
-	b.t.Helper()
-	results, err := b.store.PushBundle(b.t.Context(), segs, store.WaitForLocks)
-	require.NoError(b.t, err)
-	require.Len(b.t, results, len(segs))
-	return results
-}
-
-// queued pushes one segment that must be stored, and returns its result.
-func (b *bench) queued(seg store.PushSegment) store.PushVerdict {
-	b.t.Helper()
-	v := b.push(seg)[0]
-	require.Equal(b.t, store.PushQueued, v.Status)
-	return v
 }
 
 func (b *bench) configure(queue, options string, merge bool) map[string]any {
@@ -122,20 +84,3 @@ func marked(seg store.PushSegment, pid uuid.UUID, mark int64, window int) store.
 	seg.PartitionID, seg.Verified, seg.Window = pid, mark, window
 	return seg
 }
-
-// fresh builds a segment of n frames with random ids.
-func fresh(queue, partition string, n int) store.PushSegment {
-	s := store.PushSegment{
-		Tenant: store.DefaultTenant(), Queue: queue, Partition: partition,
-		Count: n, Hashes: make([]byte, 16*n), Blob: []byte{1}, Verified: store.VerifiedNone,
-	}
-	_, _ = rand.Read(s.Hashes) // never fails
-	return s
-}
-
-// shared returns the bench with the helpers that other packages use too.
-func (b *bench) shared() *sqltest.Bench { return sqltest.On(b.t, b.db) }
-
-func (b *bench) inside(statement string, fn func()) { b.shared().Inside(statement, fn) }
-
-func (b *bench) whileRunning(statement string, fn func()) { b.shared().WhileRunning(statement, fn) }

@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // listed holds the members of a listing that these tests check.
@@ -57,10 +58,10 @@ func TestListedMessageFields(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"namespace":"ns","task":"tk","priority":7}`, false)
-	pid := b.queued(segment("q", "p", 1, 2)).PartitionID
-	b.exec(`UPDATE queen.log_txns SET created_at = '2026-05-01 10:00:00.123456Z'`)
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = '2026-05-01 10:00:00Z'`)
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at) VALUES
+	pid := b.Queued(segment("q", "p", 1, 2)).PartitionID
+	b.Exec(`UPDATE queen.log_txns SET created_at = '2026-05-01 10:00:00.123456Z'`)
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = '2026-05-01 10:00:00Z'`)
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at) VALUES
 		($1, '__QUEUE_MODE__', -1, '2999-01-01Z'), ($1, 'a', 0, NULL), ($1, 'b', -1, NULL)`, pid)
 	doc, err := b.store.ListMessages(t.Context(), browse.MessageFilter{
 		Scope: sqlcall.WholeTenant(store.DefaultTenant()), From: time.Date(2026, 5, 1, 10, 0, 0, 0, time.UTC), To: time.Date(2026, 5, 1, 10, 0, 0, 0, time.UTC),
@@ -92,9 +93,9 @@ func TestListingModeFollowsConsumers(t *testing.T) {
 		{[]string{"a", store.QueueModeGroup}, `{"hasQueueMode":true,"busGroupsCount":1,"type":"hybrid"}`},
 	} {
 		q := fmt.Sprint("q", i)
-		pid := b.queued(segment(q, "p", 1)).PartitionID
+		pid := b.Queued(segment(q, "p", 1)).PartitionID
 		for _, g := range c.groups {
-			b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group) VALUES ($1, $2)`, pid, g)
+			b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group) VALUES ($1, $2)`, pid, g)
 		}
 		require.JSONEq(t, c.want, string(b.list(browse.MessageFilter{Queue: q}).Mode))
 	}
@@ -139,14 +140,14 @@ func TestListingsMatchTableScan(t *testing.T) {
 func TestListingsOfManyQueuesMatchTableScan(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`INSERT INTO queen.queues (name) SELECT 'q' || i FROM generate_series(1, 300) AS i`)
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, txns_start, last_write_at)
+	b.Exec(`INSERT INTO queen.queues (name) SELECT 'q' || i FROM generate_series(1, 300) AS i`)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, txns_start, last_write_at)
 		SELECT q.id, 'p' || i, 1, CASE WHEN i = 1 AND q.name <> 'q7' THEN 2 ELSE 0 END, now() - make_interval(mins => 5 * i, secs => random() * 200)
 		FROM queen.queues AS q CROSS JOIN generate_series(1, 4) AS i`)
-	b.exec(`INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
+	b.Exec(`INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
 		SELECT p.id, i, i, p.last_write_at, decode(repeat('00', 16), 'hex')
 		FROM queen.log_partitions AS p CROSS JOIN generate_series(0, 1) AS i WHERE p.txns_start = 0`)
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at)
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at)
 		SELECT p.id, 'g', CASE WHEN q.name = 'q7' THEN -1 ELSE 1 END, CASE WHEN q.name = 'q7' AND p.name = 'p3' THEN now() + INTERVAL '1 hour' END
 		FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id`)
 	for status, most := range map[string]int{"": 50, "completed": 50, "pending": 6, "processing": 2} {
@@ -164,34 +165,34 @@ func (b *bench) fill(r *rand.Rand) {
 		q, ns := fmt.Sprintf("n%d.q%d", partition%2, partition%3), partition%4
 		var pid uuid.UUID
 		for range 1 + r.IntN(20) {
-			pid = b.queued(fresh(q, fmt.Sprintf("p%d", ns), 1+r.IntN(4))).PartitionID
+			pid = b.Queued(sqltest.Fresh(q, fmt.Sprintf("p%d", ns), 1+r.IntN(4))).PartitionID
 		}
 		partitions = append(partitions, pid)
 	}
 	// Assign a few distinct timestamps in offset order.
-	b.exec(`UPDATE queen.log_txns AS t SET created_at = date_trunc('minute', now()) - INTERVAL '30 minutes' + make_interval(secs => x.n / 3 * 0.4)
+	b.Exec(`UPDATE queen.log_txns AS t SET created_at = date_trunc('minute', now()) - INTERVAL '30 minutes' + make_interval(secs => x.n / 3 * 0.4)
 		FROM (SELECT partition_id, base_offset, row_number() OVER (PARTITION BY partition_id ORDER BY base_offset) AS n FROM queen.log_txns) AS x
 		WHERE x.partition_id = t.partition_id AND x.base_offset = t.base_offset`)
-	b.exec(`UPDATE queen.log_partitions AS p SET last_write_at = (SELECT max(t.created_at) FROM queen.log_txns AS t WHERE t.partition_id = p.id)
+	b.Exec(`UPDATE queen.log_partitions AS p SET last_write_at = (SELECT max(t.created_at) FROM queen.log_txns AS t WHERE t.partition_id = p.id)
 		- make_interval(secs => $1), written_at = NULL`, r.Float64())
 	for _, pid := range partitions {
 		if r.IntN(3) > 0 { // the others were written by generation 6
-			b.exec(`UPDATE queen.log_partitions AS p SET written_at = t.at, last_write_at = t.at - make_interval(secs => $2)
+			b.Exec(`UPDATE queen.log_partitions AS p SET written_at = t.at, last_write_at = t.at - make_interval(secs => $2)
 				FROM (SELECT max(created_at) AS at FROM queen.log_txns WHERE partition_id = $1) AS t WHERE p.id = $1`, pid, 60*r.Float64())
 		}
 		for _, g := range []string{store.QueueModeGroup, "a", "b"} {
 			if r.IntN(2) == 0 {
-				b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at)
+				b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at)
 					VALUES ($1, $2, $3, CASE WHEN $4 THEN now() + INTERVAL '1 hour' ELSE now() - INTERVAL '1 hour' END)`,
 					pid, g, r.IntN(30)-1, r.IntN(3) == 0)
 			}
 		}
 		for range r.IntN(4) {
-			b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") VALUES ($1, 'a', $2)`, pid, r.IntN(40)-1)
+			b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") VALUES ($1, 'a', $2)`, pid, r.IntN(40)-1)
 		}
 		if r.IntN(4) == 0 {
-			b.exec(`DELETE FROM queen.log_txns WHERE partition_id = $1 AND base_offset < 3`, pid)
-			b.exec(`UPDATE queen.log_partitions SET txns_start = (SELECT min(base_offset) FROM queen.log_txns WHERE partition_id = $1)
+			b.Exec(`DELETE FROM queen.log_txns WHERE partition_id = $1 AND base_offset < 3`, pid)
+			b.Exec(`UPDATE queen.log_partitions SET txns_start = (SELECT min(base_offset) FROM queen.log_txns WHERE partition_id = $1)
 				WHERE id = $1 AND EXISTS (SELECT FROM queen.log_txns WHERE partition_id = $1)`, pid)
 		}
 	}
@@ -217,7 +218,7 @@ func randomFilter(r *rand.Rand) browse.MessageFilter {
 func (b *bench) plain(f browse.MessageFilter) []string {
 	b.t.Helper()
 	var out []string
-	b.one([]any{&out}, `
+	b.One([]any{&out}, `
 		WITH frames AS (
 			SELECT t.partition_id AS pid, t.base_offset AS base, t.base_offset + i AS off, t.created_at AS at
 			FROM queen.log_txns AS t CROSS JOIN generate_series(0, t.end_offset - t.base_offset) AS i
@@ -251,7 +252,7 @@ func TestPagesAreStableWhileMessagesArrive(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for i := range 9 {
-		b.queued(fresh("q", fmt.Sprint("p", i%3), 2))
+		b.Queued(sqltest.Fresh("q", fmt.Sprint("p", i%3), 2))
 	}
 	want := b.list(browse.MessageFilter{}).places()
 	require.Len(t, want, 18)
@@ -262,7 +263,7 @@ func TestPagesAreStableWhileMessagesArrive(t *testing.T) {
 		if f.After = page.Next; f.After == "" {
 			break
 		}
-		b.queued(fresh("q", "p1", 3))
+		b.Queued(sqltest.Fresh("q", "p1", 3))
 	}
 	require.Equal(t, want, got)
 }
@@ -273,10 +274,10 @@ func TestThePartitionsOfAPageAreBounded(t *testing.T) {
 	t.Parallel()
 	longtest.Skip(t)
 	b := setup(t)
-	b.queued(fresh("q", "p", 1))
-	b.exec(`UPDATE queen.log_txns SET created_at = now() - INTERVAL '30 minutes'`)
+	b.Queued(sqltest.Fresh("q", "p", 1))
+	b.Exec(`UPDATE queen.log_txns SET created_at = now() - INTERVAL '30 minutes'`)
 	partitions := func(n int) {
-		b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset) SELECT q.id, 'l' || i, 0 FROM queen.queues AS q CROSS JOIN generate_series(1, $1::int) AS i
+		b.Exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset) SELECT q.id, 'l' || i, 0 FROM queen.queues AS q CROSS JOIN generate_series(1, $1::int) AS i
 			ON CONFLICT DO NOTHING`, n)
 	}
 	f := browse.MessageFilter{Scope: sqlcall.WholeTenant(store.DefaultTenant()), To: time.Now().Add(-20 * time.Minute)}
@@ -297,10 +298,10 @@ func TestListingPagesManyPartitionsWrittenInOneSecond(t *testing.T) {
 	t.Parallel()
 	longtest.Skip(t)
 	b := setup(t)
-	b.queued(fresh("q", "p", 1))
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, last_write_at)
+	b.Queued(sqltest.Fresh("q", "p", 1))
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, last_write_at)
 		SELECT q.id, 'l' || i, 0, date_trunc('second', now()) FROM queen.queues AS q CROSS JOIN generate_series(1, 17000) AS i`)
-	b.exec(`INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
+	b.Exec(`INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
 		SELECT p.id, 0, 0, p.last_write_at, decode(repeat('00', 16), 'hex') FROM queen.log_partitions AS p WHERE p.name <> 'p'`)
 	seen := map[string]bool{}
 	f := browse.MessageFilter{Limit: 1000}
@@ -318,12 +319,12 @@ func TestListingPagesManyPartitionsWrittenInOneSecond(t *testing.T) {
 func TestAMessageIsFoundByItsHash(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1, 2, 3)).PartitionID
+	pid := b.Queued(segment("q", "p", 1, 2, 3)).PartitionID
 	b.configure("q", `{"dedupWindowSeconds":0}`, true)
 	for i := range 200 { // more than the first page of the search
-		b.queued(segment("q", "p", uint64(100+i)))
+		b.Queued(segment("q", "p", uint64(100+i)))
 	}
-	b.queued(segment("q", "p", 3, 9))
+	b.Queued(segment("q", "p", 3, 9))
 	find := func(tenant uuid.UUID, id uint64) (browse.Place, bool) {
 		place, found, err := b.store.FindMessage(t.Context(), tenant, pid, [16]byte(hash(id)))
 		require.NoError(t, err)
@@ -339,8 +340,8 @@ func TestAMessageIsFoundByItsHash(t *testing.T) {
 	_, found := find(uuid.New(), 2)
 	require.False(t, found)
 
-	b.exec(`DELETE FROM queen.log_txns WHERE base_offset = 0`)
-	b.exec(`UPDATE queen.log_partitions SET txns_start = 3`)
+	b.Exec(`DELETE FROM queen.log_txns WHERE base_offset = 0`)
+	b.Exec(`UPDATE queen.log_partitions SET txns_start = 3`)
 	got, _ := find(store.DefaultTenant(), 1)
 	require.Equal(t, browse.Place{Floor: 3}, got)
 }
@@ -348,11 +349,11 @@ func TestAMessageIsFoundByItsHash(t *testing.T) {
 func TestSegmentsAreReadWithinABudget(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(fresh("q", "p", 1)).PartitionID
+	pid := b.Queued(sqltest.Fresh("q", "p", 1)).PartitionID
 	for range 5 {
-		b.queued(fresh("q", "p", 1))
+		b.Queued(sqltest.Fresh("q", "p", 1))
 	}
-	b.exec(`UPDATE queen.log_segments SET blob = convert_to(repeat('x', 100), 'UTF8')`)
+	b.Exec(`UPDATE queen.log_segments SET blob = convert_to(repeat('x', 100), 'UTF8')`)
 	bases := func(segs []store.Segment) (out []int64) {
 		for _, s := range segs {
 			out = append(out, s.Base)
@@ -392,8 +393,8 @@ func TestTheStateOfAMessage(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("one.two.three", `{"leaseTime":11,"retryLimit":5,"priority":2,"retryDelay":9}`, false)
-	pid := b.queued(segment("one.two.three", "p", 1, 2)).PartitionID
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at) VALUES
+	pid := b.Queued(segment("one.two.three", "p", 1, 2)).PartitionID
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at) VALUES
 		($1, 'a', 0, '2999-01-01Z'), ($1, '__QUEUE_MODE__', 1, now() - INTERVAL '1 hour')`, pid)
 	state := func(off int64) string {
 		doc, err := b.store.MessageState(t.Context(), store.DefaultTenant(), pid, off)
@@ -417,7 +418,7 @@ func TestTheStateOfAMessage(t *testing.T) {
 	require.JSONEq(t, want(1, "processing", nil, 0, false), state(1))
 	b.letter(pid, "a", 1)
 	b.letter(pid, "b", 2)
-	b.exec(`UPDATE queen.log_dlq SET "offset" = 1, error = error || "offset"`)
+	b.Exec(`UPDATE queen.log_dlq SET "offset" = 1, error = error || "offset"`)
 	require.JSONEq(t, want(1, "dead_letter", "boom2", 2, false), state(1), "the error of the newest dead letter")
 
 	doc, err := b.store.MessageState(t.Context(), uuid.New(), pid, 0)

@@ -11,6 +11,7 @@ import (
 	"github.com/queenmq/queen/services/internal/schema"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // fold processes all partition events in small steps.
@@ -29,15 +30,15 @@ func (b *metricsBench) fold() {
 func TestCreatedPartitionsAreCounted(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
-	b.push(fresh("a", "p", 1), fresh("a", "x", 1), fresh("b", "x", 1), fresh("a", "y", 1)) // a/p already exists
-	b.push(fresh("a", "x", 1))
-	b.queued(fresh("b", "y", 1))
-	require.Equal(t, int64(3), b.count(`SELECT count(*) FROM queen.partition_events`), "one for each queue of a statement")
+	b.Push(sqltest.Fresh("a", "p", 1), sqltest.Fresh("a", "x", 1), sqltest.Fresh("b", "x", 1), sqltest.Fresh("a", "y", 1)) // a/p already exists
+	b.Push(sqltest.Fresh("a", "x", 1))
+	b.Queued(sqltest.Fresh("b", "y", 1))
+	require.Equal(t, int64(3), b.Count(`SELECT count(*) FROM queen.partition_events`), "one for each queue of a statement")
 	b.fold()
 	require.Equal(t, int64(2), b.minute("a").Created)
 	require.Equal(t, int64(2), b.minute("b").Created)
 	require.Zero(t, b.minute("a").Gone)
-	b.queued(fresh("a", "z", 1))
+	b.Queued(sqltest.Fresh("a", "z", 1))
 	b.fold()
 	require.Equal(t, int64(3), b.minute("a").Created, "later ones are added")
 }
@@ -45,19 +46,19 @@ func TestCreatedPartitionsAreCounted(t *testing.T) {
 func TestEventsKeepTheirMinute(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
-	b.queued(fresh("a", "x", 1))
-	b.exec(`UPDATE queen.partition_events SET bucket_time = '2026-05-01T12:34:00Z'`)
+	b.Queued(sqltest.Fresh("a", "x", 1))
+	b.Exec(`UPDATE queen.partition_events SET bucket_time = '2026-05-01T12:34:00Z'`)
 	b.fold()
-	require.Equal(t, int64(1), b.count(`SELECT partitions_created FROM queen.queue_lag_metrics WHERE bucket_time = '2026-05-01T12:34:00Z'`))
+	require.Equal(t, int64(1), b.Count(`SELECT partitions_created FROM queen.queue_lag_metrics WHERE bucket_time = '2026-05-01T12:34:00Z'`))
 }
 
 func TestDeletedPartitionsAreCounted(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
-	b.push(fresh("a", "x", 1), fresh("a", "y", 1))
+	b.Push(sqltest.Fresh("a", "x", 1), sqltest.Fresh("a", "y", 1))
 	b.fold()
-	b.exec(`DELETE FROM queen.log_partitions WHERE name IN ('x', 'y')`)
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.partition_events`))
+	b.Exec(`DELETE FROM queen.log_partitions WHERE name IN ('x', 'y')`)
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.partition_events`))
 	b.fold()
 	require.Equal(t, minute{Created: 2, Gone: 2, AvgLag: -1, MaxLag: -1, Partitions: -1}, b.minute("a"))
 }
@@ -65,10 +66,10 @@ func TestDeletedPartitionsAreCounted(t *testing.T) {
 func TestCleanedUpPartitionsAreCounted(t *testing.T) {
 	t.Parallel()
 	b := &metricsBench{bench: setup(t)}
-	b.queued(fresh("a", "busy", 1))
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, created_at, last_write_at)
+	b.Queued(sqltest.Fresh("a", "busy", 1))
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name, created_at, last_write_at)
 		SELECT q.id, n, now() - interval '9 days', now() - interval '9 days' FROM queen.queues AS q, unnest(ARRAY['x', 'y', 'z']) AS n`)
-	require.Equal(t, int64(3), b.count(`SELECT (queen.log_partition_cleanup_step_v1(now() - interval '8 days', 10) ->> 'deleted')::int`))
+	require.Equal(t, int64(3), b.Count(`SELECT (queen.log_partition_cleanup_step_v1(now() - interval '8 days', 10) ->> 'deleted')::int`))
 	b.fold()
 	require.Equal(t, minute{Created: 4, Gone: 3, AvgLag: -1, MaxLag: -1, Partitions: -1}, b.minute("a"))
 }
@@ -76,14 +77,14 @@ func TestCleanedUpPartitionsAreCounted(t *testing.T) {
 func TestPartitionEventsOfDeletedQueueAreDropped(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
-	b.push(fresh("a", "x", 1), fresh("a", "y", 1))
-	b.exec(`DELETE FROM queen.partition_events`)
+	b.Push(sqltest.Fresh("a", "x", 1), sqltest.Fresh("a", "y", 1))
+	b.Exec(`DELETE FROM queen.partition_events`)
 	_, err := b.store.DeleteQueue(t.Context(), store.DefaultTenant(), "a")
 	require.NoError(t, err)
-	require.Equal(t, int64(3), b.count(`SELECT deleted FROM queen.partition_events`), "by the cascade, in one statement")
+	require.Equal(t, int64(3), b.Count(`SELECT deleted FROM queen.partition_events`), "by the cascade, in one statement")
 	b.fold()
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.queue_lag_metrics`))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.partition_events`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.queue_lag_metrics`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.partition_events`))
 }
 
 func TestAPartitionOfARolledBackPushIsNotCounted(t *testing.T) {
@@ -98,7 +99,7 @@ func TestAPartitionOfARolledBackPushIsNotCounted(t *testing.T) {
 	require.NoError(t, err)
 
 	// Neither another creation nor the fold waits for the open transaction.
-	b.queued(fresh("a", "x", 1))
+	b.Queued(sqltest.Fresh("a", "x", 1))
 	b.fold()
 	require.Equal(t, int64(1), b.minute("a").Created)
 	require.NoError(t, tx.Rollback(t.Context()))
@@ -113,16 +114,16 @@ func TestReapplyingKeepsTheTriggers(t *testing.T) {
 	names := []string{"trg_partitions_created_counter", "trg_partitions_deleted_counter", "trg_worker_metrics_summary"}
 	before := make([]int64, len(names))
 	for i, name := range names {
-		before[i] = b.count(triggers, name)
+		before[i] = b.Count(triggers, name)
 	}
-	b.exec(`UPDATE queen.schema_files SET sha256 = 'other' WHERE name = 'triggers.sql'`)
+	b.Exec(`UPDATE queen.schema_files SET sha256 = 'other' WHERE name = 'triggers.sql'`)
 	result, err := schema.Apply(t.Context(), b.db, schema.Options{})
 	require.NoError(t, err)
 	require.Contains(t, result.Applied, "triggers.sql")
 	for i, name := range names {
-		require.Equal(t, before[i], b.count(triggers, name), name)
+		require.Equal(t, before[i], b.Count(triggers, name), name)
 	}
-	b.queued(fresh("a", "x", 1))
+	b.Queued(sqltest.Fresh("a", "x", 1))
 	b.fold()
 	require.Equal(t, int64(1), b.minute("a").Created)
 }
@@ -130,7 +131,7 @@ func TestReapplyingKeepsTheTriggers(t *testing.T) {
 // history inserts a retention history row.
 func (b *metricsBench) history(partition any, kind string, at time.Time, messages int) {
 	b.t.Helper()
-	b.exec(`INSERT INTO queen.retention_history (partition_id, retention_type, executed_at, messages_deleted) VALUES ($1, $2, $3, $4)`,
+	b.Exec(`INSERT INTO queen.retention_history (partition_id, retention_type, executed_at, messages_deleted) VALUES ($1, $2, $3, $4)`,
 		partition, kind, at, messages)
 }
 
@@ -154,10 +155,10 @@ func TestTheRetentionSeries(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
 	from := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
-	b.exec(`INSERT INTO queen.queues (name, tenant_id) VALUES ('foreign', '00000000-0000-0000-0000-000000000002')`)
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, 'p' FROM queen.queues WHERE name = 'foreign'`)
+	b.Exec(`INSERT INTO queen.queues (name, tenant_id) VALUES ('foreign', '00000000-0000-0000-0000-000000000002')`)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, 'p' FROM queen.queues WHERE name = 'foreign'`)
 	var foreign string
-	b.one([]any{&foreign}, `SELECT p.id FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = 'foreign'`)
+	b.One([]any{&foreign}, `SELECT p.id FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = 'foreign'`)
 	const gone = "11111111-1111-1111-1111-111111111111"
 	minute := func(n float64) time.Time { return from.Add(time.Duration(n * float64(time.Minute))) }
 

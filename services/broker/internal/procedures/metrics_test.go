@@ -27,9 +27,9 @@ type metricsBench struct {
 func setupMetrics(t *testing.T) *metricsBench {
 	t.Helper()
 	b := &metricsBench{bench: setup(t)}
-	b.a = b.queued(fresh("a", "p", 1)).PartitionID
-	b.b = b.queued(fresh("b", "p", 1)).PartitionID
-	b.exec(`DELETE FROM queen.partition_events`)
+	b.a = b.Queued(sqltest.Fresh("a", "p", 1)).PartitionID
+	b.b = b.Queued(sqltest.Fresh("b", "p", 1)).PartitionID
+	b.Exec(`DELETE FROM queen.partition_events`)
 	return b
 }
 
@@ -65,7 +65,7 @@ type minute struct {
 
 func (b *metricsBench) minute(queue string) (m minute) {
 	b.t.Helper()
-	b.one([]any{
+	b.One([]any{
 		&m.PushRequests, &m.PushMessages, &m.PopRequests, &m.PopMessages, &m.PopEmpty,
 		&m.AckRequests, &m.AckSuccess, &m.AckFailed, &m.Transactions, &m.Created, &m.Gone,
 		&m.AvgLag, &m.MaxLag, &m.Parked, &m.Partitions,
@@ -98,8 +98,8 @@ func TestReplicasAddUpInTheMinuteOfAQueue(t *testing.T) {
 		AckRequests: 3, AckSuccess: 34, AckFailed: 6, Transactions: 4,
 		AvgLag: (30*20 + 10*60) / 40.0, MaxLag: 70, Parked: 5, Partitions: -1,
 	}, b.minute("a"))
-	require.Equal(t, int64(2), b.count(`SELECT sum(parked_count)::bigint FROM queen.queue_parked_replica WHERE hostname = 'one'`))
-	require.Equal(t, int64(3), b.count(`SELECT sum(parked_count)::bigint FROM queen.queue_parked_replica WHERE hostname = 'two'`))
+	require.Equal(t, int64(2), b.Count(`SELECT sum(parked_count)::bigint FROM queen.queue_parked_replica WHERE hostname = 'one'`))
+	require.Equal(t, int64(3), b.Count(`SELECT sum(parked_count)::bigint FROM queen.queue_parked_replica WHERE hostname = 'two'`))
 }
 
 func TestAMinuteWithoutPopsHasNoLag(t *testing.T) {
@@ -112,7 +112,7 @@ func TestAMinuteWithoutPopsHasNoLag(t *testing.T) {
 	b.flush("one", named("a", store.Counted{PopRequests: 1, PopMessages: 2, LagMicros: 3000, MaxLagMicros: 2000}))
 	m := b.minute("a")
 	require.Equal(t, []float64{1.5, 2}, []float64{m.AvgLag, m.MaxLag})
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.queue_parked_replica`), "nothing was parked")
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.queue_parked_replica`), "nothing was parked")
 }
 
 func TestAFlushCountsAsPartOfItsMinute(t *testing.T) {
@@ -135,7 +135,7 @@ func TestAFlushCountsAsPartOfItsMinute(t *testing.T) {
 func TestFlushResolvesQueueByPartitionID(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
-	second := b.queued(fresh("a", "second", 1)).PartitionID
+	second := b.Queued(sqltest.Fresh("a", "second", 1)).PartitionID
 	n := b.flush("one",
 		partitionOf(second, store.Counted{AckRequests: 1, AckSuccess: 1}),
 		named("a", store.Counted{PushMessages: 2}),
@@ -150,7 +150,7 @@ func TestFlushResolvesQueueByPartitionID(t *testing.T) {
 func TestFlushRecordsLastPartitionCount(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
-	b.exec(`INSERT INTO queen.stats (stat_type, stat_key, queue_id, child_count) SELECT 'queue', id::text, id, 7 FROM queen.queues WHERE name = 'a'`)
+	b.Exec(`INSERT INTO queen.stats (stat_type, stat_key, queue_id, child_count) SELECT 'queue', id::text, id, 7 FROM queen.queues WHERE name = 'a'`)
 	b.flush("one", named("a", store.Counted{PushMessages: 1}), named("b", store.Counted{PushMessages: 1}))
 	require.Equal(t, int64(7), b.minute("a").Partitions)
 	require.Equal(t, int64(-1), b.minute("b").Partitions)
@@ -162,7 +162,7 @@ func TestAQueueThatIsGoneIsSkipped(t *testing.T) {
 	b.flush("one", named("a", store.Counted{PushMessages: 1}), named("b", store.Counted{PushMessages: 1}))
 	_, err := b.store.DeleteQueue(t.Context(), store.DefaultTenant(), "a")
 	require.NoError(t, err)
-	require.Equal(t, int64(1), b.count(`SELECT count(DISTINCT queue_id) FROM queen.queue_lag_metrics`), "the rows go with their queue")
+	require.Equal(t, int64(1), b.Count(`SELECT count(DISTINCT queue_id) FROM queen.queue_lag_metrics`), "the rows go with their queue")
 	n := b.flush("one",
 		named("a", store.Counted{PushMessages: 1}), partitionOf(b.a, store.Counted{AckSuccess: 1}), partitionOf(uuid.New(), store.Counted{AckSuccess: 1}),
 		named("b", store.Counted{PushMessages: 1}), named("never heard of", store.Counted{PopEmpty: 1}),
@@ -192,7 +192,7 @@ func TestAQueueBeingDeletedIsSkippedOnceItIsGone(t *testing.T) {
 		return err
 	})
 	require.Eventually(t, func() bool {
-		return b.count(`SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%metrics_flush_v1%'
+		return b.Count(`SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%metrics_flush_v1%'
 			AND datname = current_database() AND pid <> pg_backend_pid()`) == 1
 	}, 10*time.Second, 5*time.Millisecond)
 	require.NoError(t, tx.Commit(t.Context()))
@@ -218,8 +218,8 @@ func TestARepeatedFlushIsWrittenOnce(t *testing.T) {
 	}
 	require.NoError(t, g.Wait())
 	require.Equal(t, int64(5), b.minute("a").PushMessages)
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.system_metrics`))
-	require.Equal(t, int64(5), b.count(`SELECT push_messages FROM queen.worker_metrics_summary`))
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.system_metrics`))
+	require.Equal(t, int64(5), b.Count(`SELECT push_messages FROM queen.worker_metrics_summary`))
 }
 
 func TestTheTotalsOutliveTheRowsOfTheReplicas(t *testing.T) {
@@ -243,13 +243,13 @@ func TestTheTotalsOutliveTheRowsOfTheReplicas(t *testing.T) {
 		require.NoError(t, err)
 	}
 	const row = `push_requests, push_messages, pop_requests, pop_messages, pop_empty, ack_requests, ack_success, ack_failed, transactions, dlq_count, db_errors`
-	require.Equal(t, int64(2), b.count(`SELECT count(*) FROM queen.worker_metrics WHERE ROW(`+row+`) = ROW(1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11)
+	require.Equal(t, int64(2), b.Count(`SELECT count(*) FROM queen.worker_metrics WHERE ROW(`+row+`) = ROW(1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11)
 		AND ROW(service, hostname, worker_id, port, pid, interval_ms) = ROW('broker', 'one', 0, 6632, 17, 61000)
 		AND ROW(avg_lag_ms, max_lag_ms, avg_event_loop_lag_ms, db_connections, free_slots, parked) = ROW(2.5, 7, 1.5, 12, 13, 14)
 		AND max_event_loop_lag_ms IS NULL`))
-	b.exec(`DELETE FROM queen.worker_metrics`)
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.worker_metrics_summary WHERE ROW(`+row+`) = ROW(2, 4, 6, 8, 10, 12, 14, 16, 18, 20, 22)`))
-	require.Equal(t, int64(2), b.count(`SELECT count(*) FROM queen.system_metrics WHERE hostname = 'one' AND metrics @> '{
+	b.Exec(`DELETE FROM queen.worker_metrics`)
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.worker_metrics_summary WHERE ROW(`+row+`) = ROW(2, 4, 6, 8, 10, 12, 14, 16, 18, 20, 22)`))
+	require.Equal(t, int64(2), b.Count(`SELECT count(*) FROM queen.system_metrics WHERE hostname = 'one' AND metrics @> '{
 		"cpu": {"user_us": 1234, "system_us": 0}, "memory": {"rss_bytes": 5678}, "uptime_seconds": 61,
 		"database": {"pool_size": 0, "pool_idle": 0, "pool_active": 0}}'`))
 }
@@ -262,7 +262,7 @@ func TestFlushesAndDeletionsDoNotDeadlock(t *testing.T) {
 	var rows []store.QueueMetrics
 	for i := range queues {
 		q := fmt.Sprint("q", i)
-		b.queued(fresh(q, "p", 1))
+		b.Queued(sqltest.Fresh(q, "p", 1))
 		row := named(q, store.Counted{PushMessages: 1})
 		row.Parked = 1
 		rows = append(rows, row)
@@ -291,7 +291,7 @@ func TestFlushesAndDeletionsDoNotDeadlock(t *testing.T) {
 			if _, err := b.store.DeleteQueue(t.Context(), store.DefaultTenant(), q); err != nil {
 				return err
 			}
-			if _, err := b.store.PushBundle(t.Context(), []store.PushSegment{fresh(q, "p", 1)}, store.WaitForLocks); err != nil {
+			if _, err := b.store.PushBundle(t.Context(), []store.PushSegment{sqltest.Fresh(q, "p", 1)}, store.WaitForLocks); err != nil {
 				return err
 			}
 		}
@@ -308,7 +308,7 @@ func TestFlushesAndDeletionsDoNotDeadlock(t *testing.T) {
 		return nil
 	})
 	require.NoError(t, g.Wait())
-	require.Equal(t, int64(3*rounds), b.count(`SELECT push_requests FROM queen.worker_metrics_summary`))
+	require.Equal(t, int64(3*rounds), b.Count(`SELECT push_requests FROM queen.worker_metrics_summary`))
 }
 
 // measured maps each purged table to its timestamp column.
@@ -321,7 +321,7 @@ func TestThePurgeFindsOldRowsByAnIndex(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for table, column := range measured {
-		require.Positive(t, b.count(`SELECT count(*) FROM pg_index AS i
+		require.Positive(t, b.Count(`SELECT count(*) FROM pg_index AS i
 			JOIN pg_attribute AS a ON a.attrelid = i.indrelid AND a.attnum = i.indkey[0]
 			WHERE i.indrelid = ('queen.' || $1)::regclass AND a.attname = $2`, table, column), table)
 	}
@@ -330,7 +330,7 @@ func TestThePurgeFindsOldRowsByAnIndex(t *testing.T) {
 func TestPurgeDeletesOldRowsInBoundedSteps(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`INSERT INTO queen.queues (name) VALUES ('q')`)
+	b.Exec(`INSERT INTO queen.queues (name) VALUES ('q')`)
 	cutoff := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 	const old = 5
 	for age := -1; age < old; age++ { // -1 is exactly at the cutoff
@@ -338,21 +338,21 @@ func TestPurgeDeletesOldRowsInBoundedSteps(t *testing.T) {
 		id := uuid.New()
 		_, err := b.store.FlushMetrics(t.Context(), &store.MetricsFlush{ID: id})
 		require.NoError(t, err)
-		b.exec(`UPDATE queen.worker_metrics SET captured_at = $1 WHERE flush_id = $2`, at, id)
-		b.exec(`UPDATE queen.system_metrics SET captured_at = $1 WHERE id = (SELECT max(id) FROM queen.system_metrics)`, at)
-		b.exec(`INSERT INTO queen.queue_lag_metrics (bucket_time, queue_id) SELECT $1, id FROM queen.queues`, at)
-		b.exec(`INSERT INTO queen.queue_parked_replica (bucket_time, queue_id, hostname, parked_count) SELECT $1, id, 'x', 1 FROM queen.queues`, at)
-		b.exec(`INSERT INTO queen.retention_history (retention_type, executed_at) VALUES ('retention', $1)`, at)
+		b.Exec(`UPDATE queen.worker_metrics SET captured_at = $1 WHERE flush_id = $2`, at, id)
+		b.Exec(`UPDATE queen.system_metrics SET captured_at = $1 WHERE id = (SELECT max(id) FROM queen.system_metrics)`, at)
+		b.Exec(`INSERT INTO queen.queue_lag_metrics (bucket_time, queue_id) SELECT $1, id FROM queen.queues`, at)
+		b.Exec(`INSERT INTO queen.queue_parked_replica (bucket_time, queue_id, hostname, parked_count) SELECT $1, id, 'x', 1 FROM queen.queues`, at)
+		b.Exec(`INSERT INTO queen.retention_history (retention_type, executed_at) VALUES ('retention', $1)`, at)
 	}
 	for _, step := range []struct{ deleted, left int64 }{{2, 4}, {2, 2}, {1, 1}, {0, 1}} {
-		n := b.count(`SELECT queen.metrics_purge_v1($1, 2) + queen.system_metrics_purge_v1($1, 2)`, cutoff)
+		n := b.Count(`SELECT queen.metrics_purge_v1($1, 2) + queen.system_metrics_purge_v1($1, 2)`, cutoff)
 		require.Equal(t, step.deleted*int64(len(measured)), n)
 		for table, column := range measured {
-			require.Equal(t, step.left, b.count(`SELECT count(*) FROM queen.`+table), table)
-			require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.`+table+` WHERE `+column+` = $1`, cutoff), table)
+			require.Equal(t, step.left, b.Count(`SELECT count(*) FROM queen.`+table), table)
+			require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.`+table+` WHERE `+column+` = $1`, cutoff), table)
 		}
 	}
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.worker_metrics_summary`), "the totals stay")
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.worker_metrics_summary`), "the totals stay")
 }
 
 func TestSystemMetricsHaveForwardingOnlyWhereItWasReported(t *testing.T) {

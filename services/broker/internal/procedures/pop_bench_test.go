@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // BenchmarkPopList measures the server's processor time for one claim and its commit, for several
@@ -41,7 +42,7 @@ func benchmarkPopList(b *testing.B, partitions, segments, messages, size int) {
 	for i := range names {
 		names[i] = fmt.Sprintf("partition-%04d", i)
 		for range segments {
-			seg := fresh("q", names[i], messages)
+			seg := sqltest.Fresh("q", names[i], messages)
 			// This is the zstd header for about 256 decoded bytes per message.
 			seg.Blob = append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0x60, byte(messages - 1), byte(messages)}, bytes.Repeat([]byte{7}, size)...)
 			_, err := st.PushBundle(b.Context(), []store.PushSegment{seg}, store.WaitForLocks)

@@ -31,7 +31,7 @@ func packed(t *testing.T, n, size int) (blob []byte, decoded int64) {
 func TestBlobSizeIsReadFromTheFrameHeader(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	size := func(blob []byte) int64 { return b.count(`SELECT queen.log_blob_size($1)`, blob) }
+	size := func(blob []byte) int64 { return b.Count(`SELECT queen.log_blob_size($1)`, blob) }
 	// The sizes lie around the limits of each width of the size field, and beyond one TOAST chunk.
 	for _, payload := range []int{0, 1, 200, 231, 232, 255, 256, 300, 65500, 65767, 65768, 65800, 1 << 20, 20 << 20} {
 		blob, decoded := packed(t, 1, payload)
@@ -100,7 +100,7 @@ func TestByteBoundHoldsAcrossPartitions(t *testing.T) {
 		r := b.list("q", names, p)
 		require.Equal(t, tt.want, spans(r.Claimed), "%d bytes", tt.bound)
 		require.Len(t, r.States, len(tt.want), "no state for candidates beyond the limit")
-		require.Equal(t, int64(len(tt.want)), b.count(`SELECT count(*) FROM queen.log_consumers
+		require.Equal(t, int64(len(tt.want)), b.Count(`SELECT count(*) FROM queen.log_consumers
 			WHERE consumer_group = $1 AND worker_id IS NOT NULL`, group), "later partitions are not leased")
 
 		p = popArgs(group+"w", 100)

@@ -18,10 +18,10 @@ func TestPopOfAnUnknownPartitionCreatesNothing(t *testing.T) {
 	require.Empty(t, b.specific("nowhere", "p", popArgs("g", 10)))
 	b.lay("q", "p", laid{0, 1, hour, nil})
 	require.Empty(t, b.specific("q", "other", popArgs("g", 10)))
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.queues`))
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_partitions`))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers`))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_groups_metadata`), "a single-partition pop registers nothing")
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.queues`))
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.log_partitions`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_consumers`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.consumer_groups_metadata`), "a single-partition pop registers nothing")
 }
 
 func TestPopFillsABatchAcrossSegments(t *testing.T) {
@@ -73,7 +73,7 @@ func TestPopDescribesItsSlices(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pid := b.lay("q", "partition", laid{0, 3, hour, []byte("blob one")}, laid{3, 2, hour, []byte("blob two")})
-	b.exec(`UPDATE queen.log_segments SET created_at = '2026-03-01 10:00:00.000123+02' WHERE base_offset = 0`)
+	b.Exec(`UPDATE queen.log_segments SET created_at = '2026-03-01 10:00:00.000123+02' WHERE base_offset = 0`)
 	b.start(pid, "g", 0)
 	popped, err := claimedBy(b.store.PopSpecific(t.Context(), "q", "partition", popArgs("g", 3)))
 	require.NoError(t, err)
@@ -131,7 +131,7 @@ func TestPopRespectsALiveLeaseAndTakesOverAnExpiredOne(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 3, popped[0].DeliveryAttempt)
 
-	b.exec(`UPDATE queen.log_consumers SET committed = 4, worker_id = NULL, lease_expires_at = NULL, batch_end = NULL
+	b.Exec(`UPDATE queen.log_consumers SET committed = 4, worker_id = NULL, lease_expires_at = NULL, batch_end = NULL
 		WHERE consumer_group = 'g'`)
 	popped, err = claimedBy(b.store.PopSpecific(t.Context(), "q", "p", p))
 	require.NoError(t, err)
@@ -146,10 +146,10 @@ func TestPopTreatsAnUnfinishedLeaseAsNone(t *testing.T) {
 	b := setupPop(t)
 	pid := b.lay("q", "p", laid{0, 1, hour, nil})
 	b.start(pid, "no-expiry", -1)
-	b.exec(`UPDATE queen.log_consumers SET worker_id = 'x', lease_expires_at = NULL`)
+	b.Exec(`UPDATE queen.log_consumers SET worker_id = 'x', lease_expires_at = NULL`)
 	require.NotEmpty(t, b.specific("q", "p", popArgs("no-expiry", 1)))
 	b.start(pid, "no-worker", -1)
-	b.exec(`UPDATE queen.log_consumers SET lease_expires_at = now() + interval '1 hour' WHERE consumer_group = 'no-worker'`)
+	b.Exec(`UPDATE queen.log_consumers SET lease_expires_at = now() + interval '1 hour' WHERE consumer_group = 'no-worker'`)
 	require.NotEmpty(t, b.specific("q", "p", popArgs("no-worker", 1)))
 }
 
@@ -158,7 +158,7 @@ func TestAutoAckMovesTheCursorAndLeavesAttemptsAlone(t *testing.T) {
 	b := setupPop(t)
 	pid := b.lay("q", "p", laid{0, 10, hour, nil})
 	b.start(pid, "g", -1)
-	b.exec(`UPDATE queen.log_consumers SET worker_id = 'gone', lease_expires_at = now() - interval '1 s', lease_acquired_at = now(),
+	b.Exec(`UPDATE queen.log_consumers SET worker_id = 'gone', lease_expires_at = now() - interval '1 s', lease_acquired_at = now(),
 		batch_end = 8, attempt_offset = 0, attempt_count = 4, batch_retry_count = 2, total_consumed = 100`)
 	p := popArgs("g", 3)
 	p.AutoAck = true
@@ -167,7 +167,7 @@ func TestAutoAckMovesTheCursorAndLeavesAttemptsAlone(t *testing.T) {
 	require.Equal(t, []span{{"p", 0, 2}}, spans(popped))
 	require.Equal(t, 1, popped[0].DeliveryAttempt)
 	require.Equal(t, popCursor{Committed: 2, Consumed: 103, Attempts: 4, Retries: 2}, b.cursor(pid, "g"))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_consumers
 		WHERE num_nonnulls(batch_end, worker_id, lease_expires_at, lease_acquired_at) > 0`))
 	require.Equal(t, []span{{"p", 3, 5}}, b.specific("q", "p", p))
 }
@@ -198,7 +198,7 @@ func TestPopNeverWaits(t *testing.T) {
 
 	release = b.hold(queueLock)
 	require.Empty(t, b.wildcard("q", popArgs("late", 1)), "queue being deleted: not registered")
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_groups_metadata WHERE consumer_group = 'late'`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.consumer_groups_metadata WHERE consumer_group = 'late'`))
 	release()
 
 	release = b.hold(`SELECT 1 FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`, pid)
@@ -212,7 +212,7 @@ func TestPopMovesTheCursorOfAnEmptiedPartitionToItsEnd(t *testing.T) {
 	b := setupPop(t)
 	empty := func(queue string) uuid.UUID {
 		pid := b.lay(queue, "p")
-		b.exec(`UPDATE queen.log_partitions SET last_offset = 9, log_start = 10 WHERE id = $1`, pid)
+		b.Exec(`UPDATE queen.log_partitions SET last_offset = 9, log_start = 10 WHERE id = $1`, pid)
 		return pid
 	}
 	pops := map[string]func(queue string){
@@ -227,7 +227,7 @@ func TestPopMovesTheCursorOfAnEmptiedPartitionToItsEnd(t *testing.T) {
 	for name, do := range pops {
 		pid := empty(name)
 		b.start(pid, "g", 3)
-		b.exec(`UPDATE queen.log_consumers SET worker_id = 'x', lease_expires_at = now() - interval '1 s', batch_end = 5,
+		b.Exec(`UPDATE queen.log_consumers SET worker_id = 'x', lease_expires_at = now() - interval '1 s', batch_end = 5,
 			attempt_offset = 4, attempt_count = 3 WHERE partition_id = $1`, pid)
 		before := b.cursor(pid, "g")
 		do(name)
@@ -237,14 +237,14 @@ func TestPopMovesTheCursorOfAnEmptiedPartitionToItsEnd(t *testing.T) {
 
 	pid := empty("hidden")
 	b.option("hidden", "delayed_processing", 60)
-	b.exec(`INSERT INTO queen.log_segments VALUES ($1, 10, 10, now(), '\x01')`, pid)
-	b.exec(`UPDATE queen.log_partitions SET last_offset = 10 WHERE id = $1`, pid)
+	b.Exec(`INSERT INTO queen.log_segments VALUES ($1, 10, 10, now(), '\x01')`, pid)
+	b.Exec(`UPDATE queen.log_partitions SET last_offset = 10 WHERE id = $1`, pid)
 	b.start(pid, "g", 3)
 	require.Empty(t, b.specific("hidden", "p", popArgs("g", 5)))
 	require.Equal(t, int64(3), b.cursor(pid, "g").Committed, "segments exist, they are only hidden")
 
 	pid = b.lay("below", "p", laid{0, 5, hour, nil})
-	b.exec(`UPDATE queen.log_partitions SET last_offset = 9 WHERE id = $1`, pid)
+	b.Exec(`UPDATE queen.log_partitions SET last_offset = 9 WHERE id = $1`, pid)
 	b.start(pid, "g", 4)
 	require.Empty(t, b.specific("below", "p", popArgs("g", 5)))
 	require.Equal(t, int64(4), b.cursor(pid, "g").Committed, "the cursor stays while any segment exists")

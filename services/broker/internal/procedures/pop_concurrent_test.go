@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // deliveryLog records the batches that concurrent consumers receive.
@@ -73,7 +74,7 @@ func TestConcurrentPopsDeliverEachPartitionInOrder(t *testing.T) {
 		for range rounds {
 			segs := make([]store.PushSegment, partitions)
 			for i, n := range names {
-				segs[i] = fresh("q", n, frames)
+				segs[i] = sqltest.Fresh("q", n, frames)
 			}
 			if _, err := b.store.PushBundle(ctx, segs, store.WaitForLocks); err != nil {
 				return err
@@ -110,7 +111,7 @@ func TestConcurrentPopsDeliverEachPartitionInOrder(t *testing.T) {
 	}
 	require.NoError(t, group.Wait())
 	require.Equal(t, int64(partitions*rounds*frames), l.total)
-	require.Equal(t, int64(partitions), b.count(`SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p
+	require.Equal(t, int64(partitions), b.Count(`SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p
 		ON p.id = c.partition_id WHERE c.committed = p.last_offset AND c.worker_id IS NULL`))
 }
 
@@ -136,7 +137,7 @@ func TestPopOfAConcurrentlyCreatedPartitionReturnsItsID(t *testing.T) {
 		partition := fmt.Sprintf("partition%d", i)
 		group, ctx := errgroup.WithContext(t.Context())
 		group.Go(func() error {
-			_, err := b.store.PushBundle(ctx, []store.PushSegment{fresh("q", partition, 1)}, store.WaitForLocks)
+			_, err := b.store.PushBundle(ctx, []store.PushSegment{sqltest.Fresh("q", partition, 1)}, store.WaitForLocks)
 			return err
 		})
 		for n := range 3 {
@@ -192,7 +193,7 @@ func TestFirstContactsAndBulkSeedsDoNotDeadlock(t *testing.T) {
 		for range longtest.Pick(5, 15) {
 			segs := make([]store.PushSegment, len(names))
 			for i, n := range names {
-				segs[i] = fresh("q", n, 1)
+				segs[i] = sqltest.Fresh("q", n, 1)
 			}
 			if _, err := b.store.PushBundle(ctx, segs, store.WaitForLocks); err != nil {
 				return fmt.Errorf("push: %w", err)

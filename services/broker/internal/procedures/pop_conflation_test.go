@@ -18,7 +18,7 @@ func TestOnlyACallerThatCanConflateGetsAConflatedLease(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.lay("q", "p", laid{0, 2, hour, nil}, laid{2, 3, hour, nil})
-	conflated := func() int64 { return b.count(`SELECT count(*) FROM queen.log_consumers WHERE conflated`) }
+	conflated := func() int64 { return b.Count(`SELECT count(*) FROM queen.log_consumers WHERE conflated`) }
 
 	require.Equal(t, []span{{"p", 4, 4}}, b.wildcard("q", conflating(true)))
 	require.Equal(t, int64(1), conflated())

@@ -11,16 +11,16 @@ import (
 
 // crash expires every lease.
 func (b *popBench) crash() {
-	b.exec(`UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 second' WHERE worker_id IS NOT NULL`)
+	b.Exec(`UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 second' WHERE worker_id IS NOT NULL`)
 }
 
 // complete acks the lease of group g up to an offset, without naming the lease.
 func (b *popBench) complete(pid uuid.UUID, upto int64, keepLease bool) {
-	b.exec(`SELECT queen.log_ack_at_v1($1, 'g', '', $2, TRUE, 1, FALSE, $3)`, pid, upto, keepLease)
+	b.Exec(`SELECT queen.log_ack_at_v1($1, 'g', '', $2, TRUE, 1, FALSE, $3)`, pid, upto, keepLease)
 }
 
 func (b *popBench) givenUp() int64 {
-	return b.count(`SELECT count(*) FROM queen.log_consumers WHERE given_up_offset > committed`)
+	return b.Count(`SELECT count(*) FROM queen.log_consumers WHERE given_up_offset > committed`)
 }
 
 func TestMaxDeliveriesBlamesOnlyAMessageThatWasAlone(t *testing.T) {
@@ -124,7 +124,7 @@ func TestMaxDeliveriesDropsOrHalts(t *testing.T) {
 	b.crash()
 	require.Equal(t, []span{{"p", 1, 1}}, b.specific("drop", "p", popArgs("g", 1)))
 	require.Empty(t, b.specific("halt", "p", popArgs("g", 1)))
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_consumers WHERE halted_offset = 0 AND committed = -1
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.log_consumers WHERE halted_offset = 0 AND committed = -1
 		AND worker_id IS NULL AND failed_attempts = 1 AND failed_at IS NOT NULL AND last_error LIKE 'maxDeliveries (1)%'`))
 	require.Zero(t, b.givenUp())
 }

@@ -24,7 +24,7 @@ func setupPop(t *testing.T) *popBench {
 // on returns the bench for a subtest that shares the database.
 func (b *popBench) on(t *testing.T) *popBench {
 	t.Helper()
-	return &popBench{&bench{t: t, db: b.db, store: b.store}}
+	return &popBench{benchOn(t, b.db)}
 }
 
 // laid describes a segment that a test inserts directly, to control its offsets, age and
@@ -40,17 +40,17 @@ type laid struct {
 func (b *popBench) lay(queue, partition string, segs ...laid) uuid.UUID {
 	b.t.Helper()
 	var pid uuid.UUID
-	b.exec(`INSERT INTO queen.queues (name) VALUES ($1) ON CONFLICT DO NOTHING`, queue)
-	b.one([]any{&pid}, `INSERT INTO queen.log_partitions (queue_id, name)
+	b.Exec(`INSERT INTO queen.queues (name) VALUES ($1) ON CONFLICT DO NOTHING`, queue)
+	b.One([]any{&pid}, `INSERT INTO queen.log_partitions (queue_id, name)
 		SELECT id, $2 FROM queen.queues WHERE name = $1
 		ON CONFLICT (queue_id, name) DO UPDATE SET name = excluded.name RETURNING id`, queue, partition)
 	for _, s := range segs {
 		if s.blob == nil {
 			s.blob = []byte{1}
 		}
-		b.exec(`INSERT INTO queen.log_segments VALUES ($1, $2, $3, clock_timestamp() - make_interval(secs => $4), $5)`,
+		b.Exec(`INSERT INTO queen.log_segments VALUES ($1, $2, $3, clock_timestamp() - make_interval(secs => $4), $5)`,
 			pid, s.base, s.base+s.n-1, s.age.Seconds(), s.blob)
-		b.exec(`UPDATE queen.log_partitions SET last_offset = greatest(last_offset, $2), last_write_at = now() WHERE id = $1`,
+		b.Exec(`UPDATE queen.log_partitions SET last_offset = greatest(last_offset, $2), last_write_at = now() WHERE id = $1`,
 			pid, s.base+s.n-1)
 	}
 	return pid
@@ -59,7 +59,7 @@ func (b *popBench) lay(queue, partition string, segs ...laid) uuid.UUID {
 // option sets one column of a queue row.
 func (b *popBench) option(queue, column string, value any) {
 	b.t.Helper()
-	b.exec(`UPDATE queen.queues SET `+pgx.Identifier{column}.Sanitize()+` = $2 WHERE name = $1`, queue, value)
+	b.Exec(`UPDATE queen.queues SET `+pgx.Identifier{column}.Sanitize()+` = $2 WHERE name = $1`, queue, value)
 }
 
 // popCursor is a consumer row; zero values stand for NULL.
@@ -72,7 +72,7 @@ type popCursor struct {
 func (b *popBench) cursor(pid uuid.UUID, group string) popCursor {
 	b.t.Helper()
 	var c popCursor
-	b.one([]any{&c.Committed, &c.BatchEnd, &c.AttemptOffset, &c.Consumed, &c.Worker, &c.Attempts, &c.Retries, &c.LeaseSeconds},
+	b.One([]any{&c.Committed, &c.BatchEnd, &c.AttemptOffset, &c.Consumed, &c.Worker, &c.Attempts, &c.Retries, &c.LeaseSeconds},
 		`SELECT committed, coalesce(batch_end, 0), coalesce(attempt_offset, 0), total_consumed, coalesce(worker_id, ''),
 			attempt_count, batch_retry_count, coalesce(round(extract(epoch FROM lease_expires_at - lease_acquired_at)), 0)::int
 		FROM queen.log_consumers WHERE partition_id = $1 AND consumer_group = $2`, pid, group)
@@ -82,19 +82,19 @@ func (b *popBench) cursor(pid uuid.UUID, group string) popCursor {
 // start creates or moves a cursor.
 func (b *popBench) start(pid uuid.UUID, group string, committed int64) {
 	b.t.Helper()
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) VALUES ($1, $2, $3)
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) VALUES ($1, $2, $3)
 		ON CONFLICT (partition_id, consumer_group) DO UPDATE SET committed = excluded.committed`, pid, group, committed)
 }
 
 func (b *popBench) cursors(pid uuid.UUID) int64 {
 	b.t.Helper()
-	return b.count(`SELECT count(*) FROM queen.log_consumers WHERE partition_id = $1`, pid)
+	return b.Count(`SELECT count(*) FROM queen.log_consumers WHERE partition_id = $1`, pid)
 }
 
 // expire ends the leases on a partition.
 func (b *popBench) expire(pid uuid.UUID) {
 	b.t.Helper()
-	b.exec(`UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 second' WHERE partition_id = $1`, pid)
+	b.Exec(`UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 second' WHERE partition_id = $1`, pid)
 }
 
 // popArgs returns the pop parameters that most tests use.
@@ -198,7 +198,7 @@ func (b *popBench) inTx(fn func(ctx context.Context, tx pgx.Tx) error) {
 // registered registers a group on a queue without a pop.
 func (b *popBench) registered(queue, group string) {
 	b.t.Helper()
-	b.exec(`INSERT INTO queen.consumer_groups_metadata
+	b.Exec(`INSERT INTO queen.consumer_groups_metadata
 			(tenant_id, consumer_group, queue_id, partition_name, namespace, task, subscription_mode, subscription_timestamp)
 		SELECT tenant_id, $2, id, '', '', '', 'all', '1970-01-01' FROM queen.queues WHERE name = $1`, queue, group)
 }

@@ -27,7 +27,7 @@ func TestNoPopClaimsAHeldPartition(t *testing.T) {
 		{"partition paused", pause + `'p', now() + interval '1 hour' FROM queen.queues`, true},
 	} {
 		b.start(pid, "g", -1)
-		b.exec(tt.hold)
+		b.Exec(tt.hold)
 		for _, autoAck := range []bool{false, true} {
 			p := popArgs("g", 10)
 			p.AutoAck = autoAck
@@ -42,14 +42,14 @@ func TestNoPopClaimsAHeldPartition(t *testing.T) {
 			require.Equal(t, tt.ends, state.Delayed > time.Minute, tt.name)
 		}
 		require.Len(t, b.specific("q", "p", popArgs(tt.name, 10)), 1, "other groups are not held")
-		b.exec(`DELETE FROM queen.log_pauses`)
-		b.exec(`SELECT queen.log_release_holds_v1($1, 'g')`, []uuid.UUID{pid})
+		b.Exec(`DELETE FROM queen.log_pauses`)
+		b.Exec(`SELECT queen.log_release_holds_v1($1, 'g')`, []uuid.UUID{pid})
 		require.Equal(t, []span{{"p", 0, 1}}, b.specific("q", "p", popArgs("g", 10)), tt.name)
-		b.exec(`DELETE FROM queen.log_consumers`)
+		b.Exec(`DELETE FROM queen.log_consumers`)
 	}
 
 	b.start(pid, "g", -1)
-	b.exec(`UPDATE queen.log_consumers SET retry_at = now()`)
+	b.Exec(`UPDATE queen.log_consumers SET retry_at = now()`)
 	require.Len(t, b.specific("q", "p", popArgs("g", 10)), 1)
-	require.Zero(t, b.count(`SELECT count(retry_at) FROM queen.log_consumers`), "the claim ends the wait")
+	require.Zero(t, b.Count(`SELECT count(retry_at) FROM queen.log_consumers`), "the claim ends the wait")
 }

@@ -14,19 +14,19 @@ import (
 func TestAPopIgnoresAnIDThatDoesNotMatchItsName(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	deleted := b.queued(segment("q", "a", 1)).PartitionID
-	b.exec(`UPDATE queen.queues SET tenant_id = queen.deleted_tenant_v1(), name = id::text`)
+	deleted := b.Queued(segment("q", "a", 1)).PartitionID
+	b.Exec(`UPDATE queen.queues SET tenant_id = queen.deleted_tenant_v1(), name = id::text`)
 	foreign := segment("q", "a", 1)
 	foreign.Tenant = uuid.New()
-	own := b.queued(segment("q", "a", 1)).PartitionID
+	own := b.Queued(segment("q", "a", 1)).PartitionID
 	for group, id := range map[string]uuid.UUID{
 		"its own":           own,
 		"none":              uuid.Nil,
 		"cleaned up":        uuid.New(),
 		"a deleted queue":   deleted,
-		"another partition": b.queued(segment("q", "b", 1)).PartitionID,
-		"another queue":     b.queued(segment("r", "a", 1)).PartitionID,
-		"another tenant":    b.queued(foreign).PartitionID,
+		"another partition": b.Queued(segment("q", "b", 1)).PartitionID,
+		"another queue":     b.Queued(segment("r", "a", 1)).PartitionID,
+		"another tenant":    b.Queued(foreign).PartitionID,
 	} {
 		b.registered("q", group)
 		args := popArgs(group, 10)
@@ -36,7 +36,7 @@ func TestAPopIgnoresAnIDThatDoesNotMatchItsName(t *testing.T) {
 		require.Equal(t, own, result.Claimed[0].PartitionID, group)
 		require.Equal(t, store.StateEmpty, result.States[0].State, group)
 	}
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers WHERE partition_id <> $1`, own))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_consumers WHERE partition_id <> $1`, own))
 }
 
 func TestAClaimSearchesByNameOnlyWithoutAnID(t *testing.T) {

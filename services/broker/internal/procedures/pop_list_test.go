@@ -39,7 +39,7 @@ func TestElapsedDelayDoesNotChangeAClaim(t *testing.T) {
 			require.Equal(t, ordered(plain), ordered(delayed), "queue %d, pop %d: %+v", n, i, p)
 			require.Equal(t, b.readings(queues[1]), b.readings(queues[0]), "queue %d, pop %d: %+v", n, i, p)
 			if rng.IntN(2) == 0 {
-				b.exec(`UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 second' WHERE worker_id = 'w0'`)
+				b.Exec(`UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 second' WHERE worker_id = 'w0'`)
 			}
 		}
 	}
@@ -69,9 +69,9 @@ func (b *popBench) mirrored(rng *rand.Rand, queues [2]string) []string {
 			}
 			switch special {
 			case 2:
-				b.exec(`DELETE FROM queen.log_segments WHERE partition_id = $1`, pid)
+				b.Exec(`DELETE FROM queen.log_segments WHERE partition_id = $1`, pid)
 			case 3, 4:
-				b.exec(`UPDATE queen.log_consumers SET worker_id = 'other', batch_end = committed + 1, attempt_offset = committed + 1,
+				b.Exec(`UPDATE queen.log_consumers SET worker_id = 'other', batch_end = committed + 1, attempt_offset = committed + 1,
 					attempt_count = 1, lease_expires_at = now() + interval '1 hour' WHERE partition_id = $1`, pid)
 			}
 		}
@@ -122,7 +122,7 @@ func ordered(r store.PopResult) store.PopResult {
 // because a claim may create more cursors than it uses.
 func (b *popBench) readings(queue string) (text string) {
 	b.t.Helper()
-	b.one([]any{&text}, `SELECT COALESCE(string_agg(format('%s: %s %s %s %s %s %s %s', p.name, c.committed, c.batch_end, c.worker_id,
+	b.One([]any{&text}, `SELECT COALESCE(string_agg(format('%s: %s %s %s %s %s %s %s', p.name, c.committed, c.batch_end, c.worker_id,
 			c.attempt_offset, c.attempt_count, c.total_consumed, round(extract(epoch FROM c.lease_expires_at - c.lease_acquired_at))),
 			E'\n' ORDER BY p.name), '')
 		FROM queen.log_consumers AS c JOIN queen.log_partitions AS p ON p.id = c.partition_id JOIN queen.queues AS q ON q.id = p.queue_id
@@ -181,7 +181,7 @@ func TestListPopHandlesNewAndEmptiedPartitionsInOrder(t *testing.T) {
 	b.lay("q", "another", laid{0, 1, hour, nil})
 	emptied := b.lay("q", "emptied", laid{0, 9, hour, nil})
 	b.start(emptied, "g", 2)
-	b.exec(`DELETE FROM queen.log_segments WHERE partition_id = $1`, emptied)
+	b.Exec(`DELETE FROM queen.log_segments WHERE partition_id = $1`, emptied)
 	b.registered("q", "g")
 	names := []string{"new", "emptied", "old", "another"}
 	first := b.list("q", names, listArgs(100, 2))

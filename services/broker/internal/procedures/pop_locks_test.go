@@ -20,8 +20,8 @@ const advisoryLocksMax = 78
 // message.
 func (b *popBench) spread(queues, partitions int) {
 	b.t.Helper()
-	b.exec(`INSERT INTO queen.queues (name, namespace) SELECT 'q' || n, 'ns' FROM generate_series(1, $1::int) AS n ON CONFLICT DO NOTHING`, queues)
-	b.exec(`WITH made AS (
+	b.Exec(`INSERT INTO queen.queues (name, namespace) SELECT 'q' || n, 'ns' FROM generate_series(1, $1::int) AS n ON CONFLICT DO NOTHING`, queues)
+	b.Exec(`WITH made AS (
 			INSERT INTO queen.log_partitions (queue_id, name, last_offset)
 			SELECT q.id, 'p' || n, 0 FROM queen.queues AS q, generate_series(1, $1::int) AS n RETURNING id)
 		INSERT INTO queen.log_segments SELECT id, 0, 0, now(), '\x01' FROM made`, partitions)
@@ -61,7 +61,7 @@ func TestPopsServeAnyNumberOfNewPartitionsWithFewAdvisoryLocks(t *testing.T) {
 		{wildcardAll, 1, many}, {wildcardAll, 1, 64}, {wildcardAll, 1, 65}, {discoverAll, 11, 4}, {discoverAll, 12, 4}, {listAll, 1, 64},
 	} {
 		for _, registered := range []bool{false, true} {
-			b.exec(`DELETE FROM queen.queues; DELETE FROM queen.consumer_groups_metadata`)
+			b.Exec(`DELETE FROM queen.queues; DELETE FROM queen.consumer_groups_metadata`)
 			if registered {
 				b.spread(c.queues, 0)
 				require.Zero(t, b.withinLockBound(discoverAll), "a registration and an empty scan")
@@ -102,11 +102,11 @@ func TestPopDuringPageSeedingServesMostPartitionsWithFewAdvisoryLocks(t *testing
 	t.Parallel()
 	b := setupPop(t)
 	b.spread(1, 400)
-	b.exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp, seed_page, seed_from)
+	b.Exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp, seed_page, seed_from)
 		SELECT 'g', id, 'all', 'epoch', 0, 'epoch' FROM queen.queues`)
 	release := b.hold(`SELECT queen.log_seed_next_v1()`)
 	served := b.withinLockBound(wildcardAll)
-	require.EqualValues(t, b.count(`SELECT count(*) FROM queen.log_partitions WHERE get_byte(uuid_send(id), 0) % 4 > 0`), served)
+	require.EqualValues(t, b.Count(`SELECT count(*) FROM queen.log_partitions WHERE get_byte(uuid_send(id), 0) % 4 > 0`), served)
 	release()
 	require.Equal(t, 400-served, b.withinLockBound(wildcardAll))
 }
@@ -116,11 +116,11 @@ func TestEmptyScansReachEveryQueueWithFewAdvisoryLocks(t *testing.T) {
 	b := setupPop(t)
 	b.spread(100, 0)
 	require.Zero(t, b.withinLockBound(discoverAll))
-	b.exec(`DELETE FROM queen.consumer_watermarks`)
+	b.Exec(`DELETE FROM queen.consumer_watermarks`)
 	for range 5 {
 		require.Zero(t, b.withinLockBound(discoverAll))
 	}
-	require.EqualValues(t, 100, b.count(`SELECT count(*) FROM queen.consumer_watermarks`))
+	require.EqualValues(t, 100, b.Count(`SELECT count(*) FROM queen.consumer_watermarks`))
 }
 
 func TestSeeksAndDeletionsOfAGroupTakeFewAdvisoryLocks(t *testing.T) {
@@ -149,7 +149,7 @@ func TestEmptyPopReportsContention(t *testing.T) {
 
 	release := b.hold(fmt.Sprintf(first, "g"))
 	require.Equal(t, [3]store.PopMiss{contended, {Contended: true, Unregistered: true}, {Unregistered: true}}, misses("g"), "a registration")
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_watermarks`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.consumer_watermarks`))
 	release()
 	require.Zero(t, misses("g"), "a lease is not contention")
 
@@ -157,7 +157,7 @@ func TestEmptyPopReportsContention(t *testing.T) {
 		"a claim":         `UPDATE queen.log_consumers SET worker_id = NULL`,
 		"a first contact": `DELETE FROM queen.log_consumers`,
 	} {
-		b.exec(change)
+		b.Exec(change)
 		release = b.hold(fmt.Sprintf(first, "g"))
 		require.Equal(t, [3]store.PopMiss{contended, contended, contended}, misses("g"), name)
 		release()

@@ -18,14 +18,14 @@ func (b *popBench) pendingWith(partition, assignments string) {
 	b.t.Helper()
 	pid := b.lay("q", partition, laid{0, 1, hour, nil})
 	b.start(pid, "g", -1)
-	b.exec(`UPDATE queen.log_consumers SET `+assignments+` WHERE partition_id = $1`, pid)
+	b.Exec(`UPDATE queen.log_consumers SET `+assignments+` WHERE partition_id = $1`, pid)
 }
 
 // pauseUntil pauses group g in a partition of queue q, or in all of them if partition is empty.
 func (b *popBench) pauseUntil(partition, until string) {
 	b.t.Helper()
 	b.option("q", "has_pauses", true)
-	b.exec(`INSERT INTO queen.log_pauses (queue_id, consumer_group, partition_name, paused_until)
+	b.Exec(`INSERT INTO queen.log_pauses (queue_id, consumer_group, partition_name, paused_until)
 		SELECT id, 'g', NULLIF($1, ''), `+until+` FROM queen.queues WHERE name = 'q'`, partition)
 }
 
@@ -68,18 +68,18 @@ func TestReadsLeaveAHeldPartitionOutUntilItsHoldEnds(t *testing.T) {
 			t.Parallel()
 			b := setupPop(t)
 			hold(b)
-			b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 day'`)
+			b.Exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 day'`)
 			require.Empty(t, b.wildcard("q", popArgs("g", 1)))
 			require.Empty(t, b.discover("", "", popArgs("g", 1)))
 			for read, offered := range b.offered() {
 				require.False(t, offered, read)
 			}
-			require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_watermarks
+			require.Zero(t, b.Count(`SELECT count(*) FROM queen.consumer_watermarks
 				WHERE last_empty_scan_at > 'epoch' OR (unheld_from > now() - interval '1 hour') IS NOT TRUE`))
 
-			b.exec(`UPDATE queen.log_consumers SET retry_at = retry_at - interval '1 hour', halted_offset = NULL`)
-			b.exec(`UPDATE queen.log_pauses SET paused_until = now()`)
-			b.exec(`UPDATE queen.consumer_watermarks SET unheld_until = unheld_until - interval '1 minute'`)
+			b.Exec(`UPDATE queen.log_consumers SET retry_at = retry_at - interval '1 hour', halted_offset = NULL`)
+			b.Exec(`UPDATE queen.log_pauses SET paused_until = now()`)
+			b.Exec(`UPDATE queen.consumer_watermarks SET unheld_until = unheld_until - interval '1 minute'`)
 			for read, offered := range b.offered() {
 				require.True(t, offered, read)
 			}
@@ -93,11 +93,11 @@ func TestTheSecondWatermarkStopsAtAHoldThatEndsSoon(t *testing.T) {
 	b := setupPop(t)
 	b.pendingWith("halted", `halted_offset = 0`)
 	b.pendingWith("soon", `retry_at = now() + interval '50 seconds'`)
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - CASE name WHEN 'soon' THEN interval '1 day' ELSE '2 days' END`)
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = now() - CASE name WHEN 'soon' THEN interval '1 day' ELSE '2 days' END`)
 	require.Empty(t, b.wildcard("q", popArgs("g", 1)))
-	b.exec(`UPDATE queen.log_consumers SET retry_at = retry_at - interval '1 minute', halted_offset = NULL`)
+	b.Exec(`UPDATE queen.log_consumers SET retry_at = retry_at - interval '1 minute', halted_offset = NULL`)
 	require.Equal(t, []span{{"soon", 0, 0}}, b.wildcard("q", popArgs("g", 10)), "the search does not read the older partition")
-	b.exec(`SELECT queen.log_group_moved_v1(id, 'g') FROM queen.queues`)
+	b.Exec(`SELECT queen.log_group_moved_v1(id, 'g') FROM queen.queues`)
 	require.Equal(t, []span{{"halted", 0, 0}}, b.wildcard("q", popArgs("g", 10)))
 }
 
@@ -105,13 +105,13 @@ func TestHeldPartitionsDoNotFillTheSample(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.pendingWith("active", `retry_at = NULL`)
-	b.exec(`WITH p AS (
+	b.Exec(`WITH p AS (
 			INSERT INTO queen.log_partitions (queue_id, name, last_offset)
 			SELECT q.id, 'held-' || n, 0 FROM queen.queues AS q, generate_series(1, 8000) AS n RETURNING id)
 		INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, halted_offset) SELECT id, 'g', -1, 0 FROM p`)
 	for range 8 {
 		require.Equal(t, []span{{"active", 0, 0}}, b.wildcard("q", popArgs("g", 1)))
-		b.exec(`UPDATE queen.log_consumers SET lease_expires_at = 'epoch' WHERE worker_id IS NOT NULL`)
+		b.Exec(`UPDATE queen.log_consumers SET lease_expires_at = 'epoch' WHERE worker_id IS NOT NULL`)
 	}
 }
 
@@ -133,7 +133,7 @@ func TestRescansAndTheWatchQueryReportHoldsThatEndSoon(t *testing.T) {
 		return sights[0]
 	}
 	require.InDelta(t, 20, watch().Waits["waiting"].Seconds(), 10, "written recently")
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 day'`)
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 day'`)
 	got := watch()
 	require.Len(t, got.Lanes, 1)
 	require.Equal(t, "due", got.Lanes[0].Name, "found by the end of its wait")
@@ -144,7 +144,7 @@ func TestRescansAndTheWatchQueryReportHoldsThatEndSoon(t *testing.T) {
 	require.InDelta(t, 3600, got.PausedFor.Seconds(), 20)
 
 	var probe store.Probe
-	b.one([]any{&probe.Pending, &probe.Held, &probe.Due}, `SELECT r_pending, r_held, COALESCE(r_due_us, 0) * interval '1 microsecond'
+	b.One([]any{&probe.Pending, &probe.Held, &probe.Due}, `SELECT r_pending, r_held, COALESCE(r_due_us, 0) * interval '1 microsecond'
 			FROM queen.log_probe_queue_v1('q', 'g', $1)`, store.DefaultTenant())
 	require.True(t, probe.Held)
 	require.InDelta(t, 3600, probe.Due.Seconds(), 20)
@@ -162,7 +162,7 @@ func TestTheNextEndOfAHoldIsSeenThreeSecondsAhead(t *testing.T) {
 		found  bool
 	}{{"q", 6, false}, {"q", 7, true}, {"q", 10, false}, {"q", 17, true}, {"elsewhere", 7, false}} {
 		var found bool
-		b.one([]any{&found}, `SELECT queen.log_next_hold_end_v1(ARRAY[id], 'g', $2::text::timestamptz) IS NOT NULL FROM queen.queues WHERE name = $1`,
+		b.One([]any{&found}, `SELECT queen.log_next_hold_end_v1(ARRAY[id], 'g', $2::text::timestamptz) IS NOT NULL FROM queen.queues WHERE name = $1`,
 			tc.queue, fmt.Sprintf("2100-01-01 00:00:%02dZ", tc.second))
 		require.Equal(t, tc.found, found, tc)
 	}

@@ -65,7 +65,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	b.option("delayed", "delayed_processing", 60)
 	b.registered("q", "g9")
 	// A sequential scan is the cheapest plan for a table that is known to be empty.
-	b.exec(`ANALYZE queen.log_segments, queen.log_consumers, queen.log_partitions`)
+	b.Exec(`ANALYZE queen.log_segments, queen.log_consumers, queen.log_partitions`)
 	session, err := b.db.Session(t.Context())
 	require.NoError(t, err)
 	defer func() { _ = session.Close(context.WithoutCancel(t.Context())) }()
@@ -92,12 +92,12 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 		b.rowsRead(session, "log_partitions", leasing)
 		run(fmt.Sprintf(push, "a", "b"))
 	}
-	b.exec(`INSERT INTO queen.log_segments
+	b.Exec(`INSERT INTO queen.log_segments
 		SELECT p.id, g * 10, g * 10 + 9, now() - interval '1 hour', $1 FROM queen.log_partitions AS p, generate_series(0, $2::int - 1) AS g WHERE p.name LIKE 'deep%'`, blob, size)
-	b.exec(`UPDATE queen.log_partitions SET last_offset = 10 * $1::int - 1, last_write_at = now() WHERE name LIKE 'deep%'`, size)
+	b.Exec(`UPDATE queen.log_partitions SET last_offset = 10 * $1::int - 1, last_write_at = now() WHERE name LIKE 'deep%'`, size)
 	popAll := func(known string) {
-		b.exec(`DELETE FROM queen.log_consumers WHERE consumer_group IN ('g7', 'g8', 'g10')`)
-		b.exec(`DELETE FROM queen.consumer_watermarks`)
+		b.Exec(`DELETE FROM queen.log_consumers WHERE consumer_group IN ('g7', 'g8', 'g10')`)
+		b.Exec(`DELETE FROM queen.consumer_watermarks`)
 		for _, p := range pops {
 			before, after := run(p.call)
 			name := p.name + ", statistics of " + known
@@ -110,12 +110,12 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 		assert.Less(t, b.rowsRead(session, "log_segments", leasing), int64(20), "leasing, statistics of %s: rows read", known)
 	}
 	popAll("an empty table")
-	b.exec(`ANALYZE queen.log_segments`)
+	b.Exec(`ANALYZE queen.log_segments`)
 	popAll("deep partitions")
 	run(fmt.Sprintf(push, "a", "b")) // replans the push while there are still few partitions
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_write_at)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name, last_write_at)
 		SELECT q.id, 'idle-' || g, 'epoch' FROM queen.queues AS q, generate_series(1, $1::int) AS g`, size)
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group)
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group)
 		SELECT id, 'g9' FROM queen.log_partitions ON CONFLICT DO NOTHING`)
 	for _, call := range []string{pops[3].call, leasing, fmt.Sprintf(push, "c", "d")} {
 		for _, table := range []string{"log_partitions", "log_consumers"} {
@@ -123,14 +123,14 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 		}
 	}
 	// If most partitions have few segments, fetching and sorting all segments looks cheap.
-	b.exec(`ANALYZE queen.log_partitions`)
-	b.exec(`UPDATE queen.log_partitions SET queue_id = (SELECT id FROM queen.queues WHERE name = 'names'), name = 'shallow-' || id
+	b.Exec(`ANALYZE queen.log_partitions`)
+	b.Exec(`UPDATE queen.log_partitions SET queue_id = (SELECT id FROM queen.queues WHERE name = 'names'), name = 'shallow-' || id
 		WHERE name LIKE 'idle-%' AND queue_id = (SELECT id FROM queen.queues WHERE name = 'q')`)
 	for _, each := range []int{1, 9, 20} {
-		b.exec(`INSERT INTO queen.log_segments
+		b.Exec(`INSERT INTO queen.log_segments
 			SELECT p.id, g, g, now(), '1' FROM generate_series(1, $1::int) AS g, queen.log_partitions AS p
 			WHERE p.name LIKE 'shallow-%' ON CONFLICT DO NOTHING`, each)
-		b.exec(`ANALYZE queen.log_segments`)
+		b.Exec(`ANALYZE queen.log_segments`)
 		popAll(fmt.Sprintf("partitions of %d segments", each))
 	}
 }

@@ -18,7 +18,7 @@ func TestBatchProbeAgreesWithTheSinglePartitionProbe(t *testing.T) {
 	b.start(b.lay("q", "pending", laid{0, 2, hour, nil}), "g", 0)
 	emptied := b.lay("q", "emptied", laid{0, 2, hour, nil})
 	b.start(emptied, "g", 0)
-	b.exec(`UPDATE queen.log_partitions SET log_start = 2 WHERE id = $1`, emptied)
+	b.Exec(`UPDATE queen.log_partitions SET log_start = 2 WHERE id = $1`, emptied)
 	var partitions []store.LaneGroup
 	for _, queue := range []string{"q", "nowhere"} {
 		for _, partition := range []string{"untouched", "consumed", "pending", "emptied", "missing"} {

@@ -25,7 +25,7 @@ func TestWildcardPopSharesItsBudgetOverPartitions(t *testing.T) {
 			messages += s.last + 1
 			served++
 		}
-		require.Equal(t, int64(served), b.count(`SELECT count(*) FROM queen.log_consumers WHERE consumer_group = $1
+		require.Equal(t, int64(served), b.Count(`SELECT count(*) FROM queen.log_consumers WHERE consumer_group = $1
 			AND worker_id IS NOT NULL`, group), "no partition is leased without being served")
 		return served, messages
 	}
@@ -66,7 +66,7 @@ func TestEmptyScanMovesTheWatermarkOnlyWhenNothingIsPending(t *testing.T) {
 		Rows          int
 	}
 	read := func() (m watermark) {
-		b.one([]any{&m.Epoch, &m.Recent, &m.Rows}, `SELECT coalesce(bool_and(last_empty_scan_at = 'epoch'), FALSE),
+		b.One([]any{&m.Epoch, &m.Recent, &m.Rows}, `SELECT coalesce(bool_and(last_empty_scan_at = 'epoch'), FALSE),
 			coalesce(bool_and(updated_at > now() - interval '20 seconds'), FALSE), count(*)
 			FROM queen.consumer_watermarks WHERE consumer_group = 'g'`)
 		return m
@@ -78,22 +78,22 @@ func TestEmptyScanMovesTheWatermarkOnlyWhenNothingIsPending(t *testing.T) {
 	require.Equal(t, watermark{Epoch: true, Recent: true, Rows: 1}, read(), "pending behind a lease: verified, not moved")
 
 	// A backlog behind a lease stays in the scan, however old its last write.
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '10 minutes'`)
-	b.exec(`UPDATE queen.consumer_watermarks SET updated_at = now() - interval '31 seconds'`)
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '10 minutes'`)
+	b.Exec(`UPDATE queen.consumer_watermarks SET updated_at = now() - interval '31 seconds'`)
 	require.Empty(t, b.wildcard("q", popArgs("g", 1)))
 	require.Equal(t, watermark{Epoch: true, Recent: true, Rows: 1}, read())
 	b.expire(pid)
 	require.Equal(t, []span{{"p", 0, 0}}, b.wildcard("q", popArgs("g", 1)))
 
-	b.exec(`UPDATE queen.log_consumers SET committed = 0, worker_id = NULL, batch_end = NULL`)
+	b.Exec(`UPDATE queen.log_consumers SET committed = 0, worker_id = NULL, batch_end = NULL`)
 	require.Empty(t, b.wildcard("q", popArgs("g", 1)))
 	require.True(t, read().Epoch, "verified less than 30 s ago")
-	b.exec(`UPDATE queen.consumer_watermarks SET updated_at = now() - interval '31 seconds'`)
+	b.Exec(`UPDATE queen.consumer_watermarks SET updated_at = now() - interval '31 seconds'`)
 	require.Empty(t, b.wildcard("q", popArgs("g", 1)))
 	require.Equal(t, watermark{Recent: true, Rows: 1}, read(), "nothing is pending: moved")
 
 	b.lay("q", "p", laid{1, 1, 0, nil})
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = (SELECT last_empty_scan_at FROM queen.consumer_watermarks) - interval '110 s'`)
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = (SELECT last_empty_scan_at FROM queen.consumer_watermarks) - interval '110 s'`)
 	require.True(t, b.probe(`queen.log_has_pending_v1('q', 'g')`))
 	require.Equal(t, []span{{"p", 1, 1}}, b.wildcard("q", popArgs("g", 1)), "two minutes of slack")
 }
@@ -103,11 +103,11 @@ func TestEmptyScanSkipsALockedWatermark(t *testing.T) {
 	b := setupPop(t)
 	b.lay("q", "p")
 	require.Empty(t, b.wildcard("q", popArgs("g", 1)))
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.consumer_watermarks WHERE last_empty_scan_at > now() - interval '1 min'`))
-	b.exec(`UPDATE queen.consumer_watermarks SET updated_at = 'epoch'`)
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.consumer_watermarks WHERE last_empty_scan_at > now() - interval '1 min'`))
+	b.Exec(`UPDATE queen.consumer_watermarks SET updated_at = 'epoch'`)
 	b.hold(`DELETE FROM queen.consumer_watermarks`)
 	require.Empty(t, b.wildcard("q", popArgs("g", 1)))
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.consumer_watermarks WHERE updated_at = 'epoch'`))
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.consumer_watermarks WHERE updated_at = 'epoch'`))
 }
 
 func TestDiscoveryMatchesLabelsWithinTheTenant(t *testing.T) {
@@ -115,13 +115,13 @@ func TestDiscoveryMatchesLabelsWithinTheTenant(t *testing.T) {
 	b := setupPop(t)
 	label := func(queue, namespace, task string) {
 		b.lay(queue, queue, laid{0, 1, hour, nil})
-		b.exec(`UPDATE queen.queues SET namespace = $2, task = $3 WHERE name = $1`, queue, namespace, task)
+		b.Exec(`UPDATE queen.queues SET namespace = $2, task = $3 WHERE name = $1`, queue, namespace, task)
 	}
 	label("q1", "ns", "t1")
 	label("q2", "ns", "t2")
 	label("q3", "other", "t1")
 	label("q4", "ns", "t1")
-	b.exec(`UPDATE queen.queues SET tenant_id = gen_random_uuid() WHERE name = 'q4'`)
+	b.Exec(`UPDATE queen.queues SET tenant_id = gen_random_uuid() WHERE name = 'q4'`)
 	for i, tt := range []struct {
 		namespace, task string
 		want            []string
@@ -134,9 +134,9 @@ func TestDiscoveryMatchesLabelsWithinTheTenant(t *testing.T) {
 			got = append(got, s.partition)
 		}
 		require.ElementsMatch(t, tt.want, got, "%+v", tt)
-		require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.consumer_groups_metadata
+		require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.consumer_groups_metadata
 			WHERE consumer_group = $1 AND queue_id IS NULL AND namespace = $2 AND task = $3 AND partition_name = ''`, group, tt.namespace, tt.task))
-		require.Equal(t, int64(len(tt.want)), b.count(`SELECT count(*) FROM queen.consumer_groups_metadata
+		require.Equal(t, int64(len(tt.want)), b.Count(`SELECT count(*) FROM queen.consumer_groups_metadata
 			WHERE consumer_group = $1 AND queue_id IS NOT NULL AND namespace = '' AND task = ''`, group))
 	}
 }
@@ -152,13 +152,13 @@ func TestDiscoveryLeasesByEachQueueAndKeepsOneWatermark(t *testing.T) {
 	require.Equal(t, 22, b.cursor(two, "g").LeaseSeconds)
 
 	require.Empty(t, b.discover("", "", popArgs("g", 10)))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_watermarks`), "pending: only existing rows are touched")
-	b.exec(`UPDATE queen.log_consumers SET committed = 0, worker_id = NULL`)
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.consumer_watermarks`), "pending: only existing rows are touched")
+	b.Exec(`UPDATE queen.log_consumers SET committed = 0, worker_id = NULL`)
 	require.Empty(t, b.discover("", "", popArgs("g", 10)))
-	require.Equal(t, int64(2), b.count(`SELECT count(*) FROM queen.consumer_watermarks WHERE last_empty_scan_at > now() - interval '1 min'`))
+	require.Equal(t, int64(2), b.Count(`SELECT count(*) FROM queen.consumer_watermarks WHERE last_empty_scan_at > now() - interval '1 min'`))
 
 	b.lay("q3", "p3", laid{0, 1, 0, nil})
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour' WHERE name = 'p3'`)
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour' WHERE name = 'p3'`)
 	require.Equal(t, []span{{"p3", 0, 0}}, b.discover("", "", popArgs("g", 10)), "the oldest watermark counts: q3 has none")
 }
 
@@ -167,7 +167,7 @@ func TestDiscoveryRegistrationDecidesForQueuesThatComeLater(t *testing.T) {
 	b := setupPop(t)
 	labelled := func(queue string, segs ...laid) {
 		b.lay(queue, queue, segs...)
-		b.exec(`UPDATE queen.queues SET namespace = 'ns', task = 't' WHERE name = $1`, queue)
+		b.Exec(`UPDATE queen.queues SET namespace = 'ns', task = 't' WHERE name = $1`, queue)
 	}
 	labelled("before", laid{0, 2, hour, nil})
 	p := popArgs("g", 100)
@@ -178,7 +178,7 @@ func TestDiscoveryRegistrationDecidesForQueuesThatComeLater(t *testing.T) {
 	require.Equal(t, []span{{"after", 1, 3}}, b.discover("ns", "", p), "all since the registration, nothing before it")
 	var mode string
 	var same bool
-	b.one([]any{&mode, &same}, `SELECT m.subscription_mode, m.subscription_timestamp = d.subscription_timestamp
+	b.One([]any{&mode, &same}, `SELECT m.subscription_mode, m.subscription_timestamp = d.subscription_timestamp
 		FROM queen.consumer_groups_metadata AS m JOIN queen.queues AS q ON q.id = m.queue_id AND q.name = 'after'
 		JOIN queen.consumer_groups_metadata AS d ON d.queue_id IS NULL WHERE m.consumer_group = 'g'`)
 	require.Equal(t, "new", mode)
@@ -222,7 +222,7 @@ func TestListPopReportsTheStateOfEachExaminedCandidate(t *testing.T) {
 	const missing = -2
 	three := laid{0, 3, hour, nil}
 	leased := partition("leased", -1, three)
-	b.exec(`UPDATE queen.log_consumers SET worker_id = 'x', lease_expires_at = now() + interval '1 hour' WHERE partition_id = $1`, leased)
+	b.Exec(`UPDATE queen.log_consumers SET worker_id = 'x', lease_expires_at = now() + interval '1 hour' WHERE partition_id = $1`, leased)
 	partition("fresh", missing, three)
 	partition("fresh and empty", missing)
 	partition("drained", 2, three)
@@ -230,9 +230,9 @@ func TestListPopReportsTheStateOfEachExaminedCandidate(t *testing.T) {
 	locked := partition("locked", -1, three)
 	partition("held and drained", 2, three)
 	expired := partition("expired", -1, three)
-	b.exec(`UPDATE queen.log_consumers SET worker_id = 'x', lease_expires_at = now() - interval '1 s' WHERE partition_id = $1`, expired)
+	b.Exec(`UPDATE queen.log_consumers SET worker_id = 'x', lease_expires_at = now() - interval '1 s' WHERE partition_id = $1`, expired)
 	b.lay("q", "emptied")
-	b.exec(`UPDATE queen.log_partitions SET last_offset = 7, log_start = 8 WHERE name = 'emptied'`)
+	b.Exec(`UPDATE queen.log_partitions SET last_offset = 7, log_start = 8 WHERE name = 'emptied'`)
 	partition("emptied", 2)
 	partition("late", -1, three)
 	b.hold(`SELECT 1 FROM queen.log_consumers AS c JOIN queen.log_partitions AS p ON p.id = c.partition_id
@@ -292,7 +292,7 @@ func TestListPopStopsAtItsLimits(t *testing.T) {
 	}
 	r = b.list("unknown", names, popArgs("g3", 3))
 	require.Empty(t, r.States)
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.queues WHERE name = 'unknown'`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.queues WHERE name = 'unknown'`))
 }
 
 func TestProbesHaveNoFalseNegatives(t *testing.T) {
@@ -312,14 +312,14 @@ func TestProbesHaveNoFalseNegatives(t *testing.T) {
 	require.Equal(t, [3]bool{true, true, true}, probe("g"))
 	require.Len(t, b.discover("", "", popArgs("g", 2)), 1)
 	require.Equal(t, [3]bool{true, true, true}, probe("g"), "leased, not consumed")
-	b.exec(`UPDATE queen.log_consumers SET committed = 1, worker_id = NULL`)
+	b.Exec(`UPDATE queen.log_consumers SET committed = 1, worker_id = NULL`)
 	require.Equal(t, [3]bool{false, false, false}, probe("g"))
 	b.lay("q2", "p", laid{0, 1, hour, nil})
 	require.Equal(t, [3]bool{false, false, true}, probe("g"), "a queue it is not registered on")
 	require.Equal(t, [3]bool{true, true, true}, probe(store.QueueModeGroup))
 
-	b.exec(`UPDATE queen.log_partitions SET last_offset = 9, log_start = 10 WHERE id = $1`, pid)
-	b.exec(`DELETE FROM queen.queues WHERE name = 'q2'`)
+	b.Exec(`UPDATE queen.log_partitions SET last_offset = 9, log_start = 10 WHERE id = $1`, pid)
+	b.Exec(`DELETE FROM queen.queues WHERE name = 'q2'`)
 	require.Equal(t, [3]bool{true, false, false}, probe("g"), "retention removed what is pending")
 }
 
@@ -363,8 +363,8 @@ func TestHotlistRecentListsPendingPartitionsOfEachRing(t *testing.T) {
 	fresh, leased, old := b.lay("q", "fresh", laid{0, 1, hour, nil}), b.lay("q", "leased", laid{0, 1, hour, nil}), b.lay("q", "old", laid{0, 1, hour, nil})
 	other := b.lay("r", "fresh", laid{0, 1, hour, nil})
 	require.NotEmpty(t, b.specific("q", "leased", popArgs("g", 1)), "leased ones count")
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = clock_timestamp()`)
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = clock_timestamp() - interval '1 minute' WHERE id = $1`, old)
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = clock_timestamp()`)
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = clock_timestamp() - interval '1 minute' WHERE id = $1`, old)
 
 	ask := func(within time.Duration, limit int, rings ...store.HotlistRing) map[recentPartition]bool {
 		rows := b.recentPartitions(rings, int(within.Seconds()), limit)
@@ -401,8 +401,8 @@ func TestHotlistWatchReportsChangesWithoutHints(t *testing.T) {
 	b.registered("q", "g")
 	b.option("q", "delayed_processing", 7)
 	b.option("q", "window_buffer", 9)
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour' WHERE name = 'unwritten'`)
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() WHERE name <> 'unwritten'`)
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour' WHERE name = 'unwritten'`)
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = now() WHERE name <> 'unwritten'`)
 	watch := func() store.HotlistSight {
 		rings := []store.HotlistRing{{Tenant: store.DefaultTenant(), Queue: "none", Group: "g"}, {Tenant: store.DefaultTenant(), Queue: "q", Group: "g"}}
 		sights, err := b.store.HotlistWatch(t.Context(), rings, nil, time.Minute, 10, 0)
@@ -411,14 +411,14 @@ func TestHotlistWatchReportsChangesWithoutHints(t *testing.T) {
 		sights[1].Age = sights[1].Age.Round(hour)
 		return sights[1]
 	}
-	b.exec(`UPDATE queen.consumer_groups_metadata SET created_at = now() - interval '1000 hours'`)
+	b.Exec(`UPDATE queen.consumer_groups_metadata SET created_at = now() - interval '1000 hours'`)
 	require.Equal(t, store.HotlistSight{Registered: true, Age: 1000 * hour, DelayedProcessing: 7, WindowBuffer: 9, Lanes: []store.PartitionRef{{ID: old, Name: "old"}}}, watch())
 	for _, change := range []string{
 		`log_seek_partition_v1('g', 'q', 'drained', FALSE, 'epoch')`, `log_seek_consumer_group_v1('g', 'q', FALSE, 'epoch')`,
 		`update_consumer_group_subscription_v1('g', 'epoch')`, `log_delete_consumer_group_v1('g', FALSE)`,
 	} {
 		before := watch().MovedAt
-		b.exec(`SELECT queen.` + change)
+		b.Exec(`SELECT queen.` + change)
 		require.True(t, watch().MovedAt.After(before), change)
 	}
 }
@@ -431,7 +431,7 @@ func TestJSONPopsCarryBlobsInBase64(t *testing.T) {
 		long[i] = byte(i)
 	}
 	pid := b.lay("q", "p", laid{0, 3, hour, long}, laid{3, 2, hour, []byte("xy")})
-	b.exec(`UPDATE queen.log_segments SET created_at = '2026-03-01 08:00:00.5+00'`)
+	b.Exec(`UPDATE queen.log_segments SET created_at = '2026-03-01 08:00:00.5+00'`)
 	type document struct {
 		Partitions []document `json:"partitions"`
 		Partition  string     `json:"partition"`
@@ -448,7 +448,7 @@ func TestJSONPopsCarryBlobsInBase64(t *testing.T) {
 	}
 	call := func(sql string) (d document) {
 		var text string
-		b.one([]any{&text}, "SELECT "+sql)
+		b.One([]any{&text}, "SELECT "+sql)
 		require.NotContains(t, text, `\n`)
 		require.NoError(t, json.Unmarshal([]byte(text), &d))
 		return d

@@ -20,10 +20,10 @@ const seededAtOnce = 10_000
 func (b *popBench) subscribeAmong(partitions int) (pending bool) {
 	b.t.Helper()
 	b.lay("q", "old", laid{0, 1, hour, nil})
-	b.exec(`INSERT INTO queen.log_partitions (id, queue_id, name)
+	b.Exec(`INSERT INTO queen.log_partitions (id, queue_id, name)
 		SELECT x.id::uuid, q.id, x.name FROM queen.queues AS q,
 		(VALUES (lpad('1', 32, '0'), 'first'), (repeat('f', 32), 'last')) AS x (id, name)`)
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start)
 		SELECT q.id, 'l' || g, 4, 5 FROM queen.queues AS q, generate_series(4, $1) AS g`, partitions)
 	p := popArgs("g", 5)
 	p.SubMode = "new"
@@ -37,7 +37,7 @@ func (b *popBench) subscribeAmong(partitions int) (pending bool) {
 func (b *popBench) subscribePaged() {
 	b.t.Helper()
 	if !b.subscribeAmong(longtest.Pick(50, seededAtOnce+1)) {
-		b.exec(`DELETE FROM queen.log_consumers; DELETE FROM queen.consumer_watermarks;
+		b.Exec(`DELETE FROM queen.log_consumers; DELETE FROM queen.consumer_watermarks;
 			UPDATE queen.consumer_groups_metadata SET seed_page = 0, seed_from = subscription_timestamp`)
 	}
 }
@@ -62,10 +62,10 @@ func TestLargeQueueIsSeededInPagesAfterTheRegistration(t *testing.T) {
 	for _, c := range []struct{ partitions, cursors, pages int }{{small, small, 0}, {seededAtOnce + 1, 0, 256}} {
 		b := setupPop(t)
 		require.Equal(t, c.pages > 0, b.subscribeAmong(c.partitions))
-		require.EqualValues(t, c.cursors, b.count(atTheEnd))
-		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.queues AS q, queen.log_queue_groups_v1(q.id)`), "retention waits for the group")
+		require.EqualValues(t, c.cursors, b.Count(atTheEnd))
+		require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.queues AS q, queen.log_queue_groups_v1(q.id)`), "retention waits for the group")
 		require.Equal(t, c.pages, b.seedRest())
-		require.EqualValues(t, c.partitions, b.count(atTheEnd))
+		require.EqualValues(t, c.partitions, b.Count(atTheEnd))
 	}
 }
 
@@ -73,8 +73,8 @@ func TestFirstContactsContinueWhileAPageIsSeeded(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.subscribePaged()
-	b.queued(segment("q", "first", 1))
-	b.queued(segment("q", "last", 2))
+	b.Queued(segment("q", "first", 1))
+	b.Queued(segment("q", "last", 2))
 	listed, err := b.hotlistReseed(t.Context(), store.DefaultTenant(), "q", "g", uuid.Nil, 100)
 	require.NoError(t, err)
 	require.Len(t, listed, 2, "only partitions that have something for the group")
@@ -113,8 +113,8 @@ func TestSeeksAndSubscriptionChangesApplyToUnseededCursors(t *testing.T) {
 		for _, paged := range []bool{false, true} {
 			b := setupPop(t)
 			b.subscribePaged()
-			b.queued(segment("q", "last", 1))
-			b.exec(`SELECT queen.` + change)
+			b.Queued(segment("q", "last", 1))
+			b.Exec(`SELECT queen.` + change)
 			if paged {
 				b.seedRest()
 			}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // The segments hold offsets 2 to 9 and are 3, 2 and 1 hours old. The test checks the cursor after
@@ -52,7 +53,7 @@ func TestSubscriptionDecidesWhereAGroupStarts(t *testing.T) {
 		queue := "q" + string(rune('a'+i))
 		lay := func(partition string) uuid.UUID {
 			pid := b.lay(queue, partition, laid{2, 3, 3 * hour, nil}, laid{5, 3, 2 * hour, nil}, laid{8, 2, hour, nil})
-			b.exec(`UPDATE queen.log_partitions SET log_start = 2 WHERE id = $1`, pid)
+			b.Exec(`UPDATE queen.log_partitions SET log_start = 2 WHERE id = $1`, pid)
 			return pid
 		}
 		p := popArgs(tt.group, 1)
@@ -61,7 +62,7 @@ func TestSubscriptionDecidesWhereAGroupStarts(t *testing.T) {
 		one := lay("one")
 		b.specific(queue, "one", p)
 		require.Equal(t, tt.single, b.cursor(one, tt.group).Committed, "%s: single partition", tt.name)
-		require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_groups_metadata AS m JOIN queen.queues AS q ON q.id = m.queue_id
+		require.Zero(t, b.Count(`SELECT count(*) FROM queen.consumer_groups_metadata AS m JOIN queen.queues AS q ON q.id = m.queue_id
 			WHERE q.name = $1`, queue), tt.name)
 
 		many := []uuid.UUID{lay("x"), lay("y")}
@@ -72,7 +73,7 @@ func TestSubscriptionDecidesWhereAGroupStarts(t *testing.T) {
 		require.Equal(t, tt.single, b.cursor(one, tt.group).Committed, "%s: an existing cursor is never seeded again", tt.name)
 		var stored string
 		var epoch bool
-		b.one([]any{&stored, &epoch}, `SELECT m.subscription_mode, m.subscription_timestamp = 'epoch'
+		b.One([]any{&stored, &epoch}, `SELECT m.subscription_mode, m.subscription_timestamp = 'epoch'
 			FROM queen.consumer_groups_metadata AS m JOIN queen.queues AS q ON q.id = m.queue_id
 			WHERE q.name = $1 AND m.partition_name = '' AND m.namespace = '' AND m.task = ''`, queue)
 		require.Equal(t, tt.stored, stored, tt.name)
@@ -147,17 +148,17 @@ func TestWildcardPopOfAnUnknownQueueCreatesAndRegistersIt(t *testing.T) {
 	require.Empty(t, b.wildcard("billing.invoices.eu", popArgs("g", 1)))
 	require.Empty(t, b.wildcard("plain", popArgs("g", 1)))
 	require.Empty(t, b.wildcard("", popArgs("g", 1)))
-	require.Equal(t, int64(2), b.count(`SELECT count(*) FROM queen.queues`))
+	require.Equal(t, int64(2), b.Count(`SELECT count(*) FROM queen.queues`))
 	var namespace, task string
 	var lease int
-	b.one([]any{&namespace, &task, &lease}, `SELECT namespace, task, lease_time FROM queen.queues WHERE name = 'billing.invoices.eu'`)
+	b.One([]any{&namespace, &task, &lease}, `SELECT namespace, task, lease_time FROM queen.queues WHERE name = 'billing.invoices.eu'`)
 	require.Equal(t, []any{"billing", "invoices", 60}, []any{namespace, task, lease})
-	b.one([]any{&namespace, &task}, `SELECT namespace, task FROM queen.queues WHERE name = 'plain'`)
+	b.One([]any{&namespace, &task}, `SELECT namespace, task FROM queen.queues WHERE name = 'plain'`)
 	require.Equal(t, []string{"plain", ""}, []string{namespace, task})
 
 	p := popArgs("g", 5)
 	p.SubMode = "new"
-	b.queued(fresh("plain", "p", 2))
+	b.Queued(sqltest.Fresh("plain", "p", 2))
 	require.Equal(t, []span{{"p", 0, 1}}, b.wildcard("plain", p), "subscribed before the first push")
 }
 
@@ -215,13 +216,13 @@ func TestConcurrentFirstPopsOfANewGroupDeliverNothingOldAndLoseNothingNew(t *tes
 	}
 	require.NoError(t, first.Wait())
 	require.Empty(t, got)
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.consumer_groups_metadata`))
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.consumer_groups_metadata`))
 
 	var segs []store.PushSegment
 	for i := range 20 {
-		segs = append(segs, fresh("q", "old"+string(rune('a'+i)), 2), fresh("q", "new"+string(rune('a'+i)), 3))
+		segs = append(segs, sqltest.Fresh("q", "old"+string(rune('a'+i)), 2), sqltest.Fresh("q", "new"+string(rune('a'+i)), 3))
 	}
-	b.push(segs...)
+	b.Push(segs...)
 	for {
 		popped, err := claimedBy(b.store.PopWildcard(t.Context(), "q", p))
 		require.NoError(t, err)

@@ -62,7 +62,7 @@ func TestTheCallerOfAListPopMayEndAWindowEarly(t *testing.T) {
 	early, err := b.store.PopList(t.Context(), "q", []string{"p"}, true, popArgs("g", 5))
 	require.NoError(t, err)
 	require.Equal(t, []span{{"p", 0, 1}}, spans(early.Claimed))
-	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_pop_v1('q', 'p', 'raw', 5, 0, 'w', FALSE, 'all', '', TRUE)`))
+	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.log_pop_v1('q', 'p', 'raw', 5, 0, 'w', FALSE, 'all', '', TRUE)`))
 }
 
 func TestAWindowDoesNotPostponeASubscription(t *testing.T) {
@@ -74,7 +74,7 @@ func TestAWindowDoesNotPostponeASubscription(t *testing.T) {
 	p.SubMode = "new"
 	require.Empty(t, b.specific("q", "p", p))
 	b.lay("q", "p", laid{1, 1, 0, nil})
-	b.exec(`UPDATE queen.log_segments SET created_at = created_at - interval '2 hours'`)
+	b.Exec(`UPDATE queen.log_segments SET created_at = created_at - interval '2 hours'`)
 	require.Equal(t, []span{{"p", 1, 1}}, b.specific("q", "p", p))
 }
 

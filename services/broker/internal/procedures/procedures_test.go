@@ -100,7 +100,7 @@ func (b *bench) recentPartitions(rings []store.HotlistRing, seconds, limit int) 
 	for _, r := range rings {
 		tenants, queues, groups = append(tenants, r.Tenant), append(queues, r.Queue), append(groups, r.Group)
 	}
-	b.one([]any{&found}, `SELECT jsonb_agg(jsonb_build_object('ring', r_ring, 'id', r_id, 'name', r_name))
+	b.One([]any{&found}, `SELECT jsonb_agg(jsonb_build_object('ring', r_ring, 'id', r_id, 'name', r_name))
 		FROM queen.log_hotlist_recent_v2($1, $2, $3, $4, $5, 0)`, tenants, queues, groups, seconds, limit)
 	return found
 }
@@ -108,7 +108,7 @@ func (b *bench) recentPartitions(rings []store.HotlistRing, seconds, limit int) 
 // probe returns a boolean expression of SQL.
 func (b *bench) probe(expression string, args ...any) (is bool) {
 	b.t.Helper()
-	b.one([]any{&is}, `SELECT `+expression, args...)
+	b.One([]any{&is}, `SELECT `+expression, args...)
 	return is
 }
 

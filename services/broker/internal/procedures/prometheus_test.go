@@ -31,15 +31,15 @@ func TestRatesAreThoseOfTheLastMinute(t *testing.T) {
 		b.configure(q, `{}`, false)
 	}
 	b.flush("one", named("silent", store.Counted{PushRequests: 1}))
-	b.exec(`UPDATE queen.queue_lag_metrics SET bucket_time = bucket_time - interval '6 minutes'`)
+	b.Exec(`UPDATE queen.queue_lag_metrics SET bucket_time = bucket_time - interval '6 minutes'`)
 	b.flush("one", named("busy", store.Counted{PushRequests: 100}), named("slow", store.Counted{PopRequests: 3, PopEmpty: 3}))
-	b.exec(`UPDATE queen.queue_lag_metrics SET bucket_time = bucket_time - interval '3 minutes' WHERE bucket_time > now() - interval '5 minutes'`)
+	b.Exec(`UPDATE queen.queue_lag_metrics SET bucket_time = bucket_time - interval '3 minutes' WHERE bucket_time > now() - interval '5 minutes'`)
 	b.flush("one", named("busy", store.Counted{
 		PushRequests: 1, PushMessages: 2, PopRequests: 3, PopMessages: 2, PopEmpty: 5, LagMicros: 6000, MaxLagMicros: 4000,
 		AckRequests: 1, AckSuccess: 6, AckFailed: 7, Transactions: 8,
 	}))
 	// Deleting partitions of the slow queue does not count as traffic.
-	b.exec(`INSERT INTO queen.queue_lag_metrics (bucket_time, queue_id, partitions_deleted) SELECT date_trunc('minute', now()), $1, 9`, b.queueID("slow"))
+	b.Exec(`INSERT INTO queen.queue_lag_metrics (bucket_time, queue_id, partitions_deleted) SELECT date_trunc('minute', now()), $1, 9`, b.queueID("slow"))
 
 	rates, ages := b.ratesOf(10)
 	require.Equal(t, map[string]reports.QueueRate{
@@ -87,16 +87,16 @@ func TestOldestQueuesHaveTheirOwnSeries(t *testing.T) {
 	tenant := uuid.New()
 	for i, q := range []string{"z", "b", "other", "a", "y"} {
 		b.configure(q, `{}`, false)
-		b.exec(`UPDATE queen.queues SET created_at = now() + $2 * interval '1 second' WHERE name = $1`, q, i)
+		b.Exec(`UPDATE queen.queues SET created_at = now() + $2 * interval '1 second' WHERE name = $1`, q, i)
 	}
-	b.exec(`INSERT INTO queen.queues (tenant_id, name) VALUES ($1, 'z')`, tenant)
+	b.Exec(`INSERT INTO queen.queues (tenant_id, name) VALUES ($1, 'z')`, tenant)
 	name, n := "z", store.Counted{PushRequests: 10, PopMessages: 3, LagMicros: 3_000_000}
 	b.flush("one", store.QueueMetrics{Tenant: &tenant, Queue: &name, Counted: n},
 		named("z", store.Counted{PushRequests: 1, PopMessages: 1, LagMicros: 5_000_000, MaxLagMicros: 5_000_000}),
 		named("other", store.Counted{PushRequests: 100}), named("a", store.Counted{PushRequests: 1000}), named("y", store.Counted{PushRequests: 10_000}))
 	for _, q := range []string{"z", "a", "y"} {
-		partition := b.queued(segment(q, "p", 1)).PartitionID
-		b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT $1, 'g', n FROM generate_series(1, 2) AS n`, partition)
+		partition := b.Queued(segment(q, "p", 1)).PartitionID
+		b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT $1, 'g', n FROM generate_series(1, 2) AS n`, partition)
 	}
 
 	rates, _ := b.ratesOf(3)
@@ -113,6 +113,6 @@ func TestOldestQueuesHaveTheirOwnSeries(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []reports.QueueDeadLetters{{Queue: "other", Count: 6}}, m.DeadLetters, how)
 		// Rows without a partition make the index large without changing the counts.
-		b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT gen_random_uuid(), 'g', n FROM generate_series(1, 40000) AS n`)
+		b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT gen_random_uuid(), 'g', n FROM generate_series(1, 40000) AS n`)
 	}
 }

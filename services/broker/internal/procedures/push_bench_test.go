@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // BenchmarkPushBundle reports the server's processor time per segment, in microseconds, for
@@ -32,7 +33,7 @@ func benchmarkPushBundle(b *testing.B, partitions int) {
 	var marks []int64
 	var pids []uuid.UUID
 	for i := range partitions {
-		s := fresh("q", strconv.Itoa(i), 10)
+		s := sqltest.Fresh("q", strconv.Itoa(i), 10)
 		v, err := calls.New(db).PushBundle(b.Context(), []store.PushSegment{s}, store.WaitForLocks)
 		require.NoError(b, err)
 		queues, names, pids = append(queues, s.Queue), append(names, s.Partition), append(pids, v[0].PartitionID)

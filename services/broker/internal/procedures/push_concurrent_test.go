@@ -33,7 +33,7 @@ func TestConcurrentBundlesKeepEveryPartitionInOrder(t *testing.T) {
 				var bundle []store.PushSegment
 				for _, partition := range rand.Perm(partitions)[:1+rand.IntN(partitions)] {
 					// Two queues exercise the ordering of both queue and partition inserts.
-					bundle = append(bundle, fresh(fmt.Sprintf("q%d", partition%2), fmt.Sprintf("p%d", partition), 1+rand.IntN(5)))
+					bundle = append(bundle, sqltest.Fresh(fmt.Sprintf("q%d", partition%2), fmt.Sprintf("p%d", partition), 1+rand.IntN(5)))
 				}
 				if _, err := b.store.PushBundle(t.Context(), bundle, store.WaitForLocks); err != nil {
 					return err
@@ -44,16 +44,16 @@ func TestConcurrentBundlesKeepEveryPartitionInOrder(t *testing.T) {
 	}
 	require.NoError(t, group.Wait(), "40P01 here is a broken lock order")
 
-	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.queues`))
-	require.EqualValues(t, partitions, b.count(`SELECT count(*) FROM queen.log_partitions`))
+	require.EqualValues(t, 2, b.Count(`SELECT count(*) FROM queen.queues`))
+	require.EqualValues(t, partitions, b.Count(`SELECT count(*) FROM queen.log_partitions`))
 	for _, table := range []string{"log_segments", "log_txns"} {
-		require.Zero(t, b.count(`SELECT count(*) FROM (
+		require.Zero(t, b.Count(`SELECT count(*) FROM (
 			SELECT base_offset, created_at,
 				lag(end_offset, 1, -1::bigint) OVER part AS before, lag(created_at, 1, '-infinity') OVER part AS earlier
 			FROM queen.`+table+` WINDOW part AS (PARTITION BY partition_id ORDER BY base_offset)) s
 			WHERE base_offset <> before + 1 OR created_at < earlier`), "contiguous ranges and monotone stamps in %s", table)
 	}
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_partitions p
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_partitions p
 		WHERE last_offset <> (SELECT max(end_offset) FROM queen.log_segments s WHERE s.partition_id = p.id)`))
 }
 
@@ -72,7 +72,7 @@ func TestProvisioningInsertsInKeyOrder(t *testing.T) {
 			b := setup(t)
 			b.configure("q", `{}`, false)
 			var names []string
-			b.one([]any{&names}, backwards)
+			b.One([]any{&names}, backwards)
 			waiter := make(chan error, 1)
 			require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 				return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
@@ -85,7 +85,7 @@ func TestProvisioningInsertsInKeyOrder(t *testing.T) {
 							return err
 						})
 					}()
-					if err := waitUntilBlocked(ctx, tx, 1); err != nil {
+					if err := sqltest.WaitUntilBlocked(ctx, tx, 1); err != nil {
 						return err
 					}
 					_, err := tx.Exec(ctx, call, names) // deadlocks if the waiting session holds one of them
@@ -123,14 +123,14 @@ func TestConcurrentDuplicatesAreStoredOnce(t *testing.T) {
 		}
 		require.Equal(t, 1, winners, "id %d", id)
 	}
-	require.EqualValues(t, 20, b.count(`SELECT count(*) FROM queen.log_segments`))
+	require.EqualValues(t, 20, b.Count(`SELECT count(*) FROM queen.log_segments`))
 }
 
 // A push waits for the partition while its queue is being deleted.
 func TestPushThatWaitsForADeletedPartitionWritesNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("q", "p", 1))
+	b.Queued(segment("q", "p", 1))
 	pushed := make(chan error, 1)
 	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
@@ -141,38 +141,16 @@ func TestPushThatWaitsForADeletedPartitionWritesNothing(t *testing.T) {
 				_, err := b.store.PushBundle(t.Context(), []store.PushSegment{segment("q", "p", 2)}, store.WaitForLocks)
 				pushed <- err
 			}()
-			return waitUntilBlocked(ctx, tx, 1)
+			return sqltest.WaitUntilBlocked(ctx, tx, 1)
 		})
 	}))
 	err := <-pushed
 	require.Equal(t, sqlcall.Transient, sqlcall.Classify(err), "%v", err)
 	require.False(t, sqlcall.Ambiguous(err))
 	for _, table := range []string{"queues", "log_partitions", "log_segments", "log_txns"} {
-		require.Zero(t, b.count(`SELECT count(*) FROM queen.`+table), table)
+		require.Zero(t, b.Count(`SELECT count(*) FROM queen.`+table), table)
 	}
-	require.Zero(t, b.queued(segment("q", "p", 2)).BaseOffset, "a second attempt creates the queue anew")
-}
-
-// waitUntilBlocked returns when n sessions of this database wait for a lock
-// that tx's session holds.
-func waitUntilBlocked(ctx context.Context, tx pgx.Tx, n int) error {
-	for {
-		var blocked int
-		if err := tx.QueryRow(ctx, `SELECT count(*) FROM pg_stat_activity
-			WHERE datname = current_database() AND pg_backend_pid() = ANY (pg_blocking_pids(pid))`).Scan(&blocked); err != nil {
-			return err
-		}
-		if blocked >= n {
-			return nil
-		}
-		if _, err := tx.Exec(ctx, `SELECT pg_sleep(0.002)`); err != nil {
-			return err
-		}
-		// pg_stat_activity is cached for the duration of a transaction.
-		if _, err := tx.Exec(ctx, `SELECT pg_stat_clear_snapshot()`); err != nil {
-			return err
-		}
-	}
+	require.Zero(t, b.Queued(segment("q", "p", 2)).BaseOffset, "a second attempt creates the queue anew")
 }
 
 // Pushes race with deletions of their queue. Each push is either deleted with the queue or creates
@@ -188,7 +166,7 @@ func TestDeletionRacesPush(t *testing.T) {
 		pushers.Go(func() error {
 			for range 60 {
 				for {
-					_, err := b.store.PushBundle(ctx, []store.PushSegment{fresh("q", "a", 2), fresh("q", "b", 1), fresh("r", "a", 1)}, store.WaitForLocks)
+					_, err := b.store.PushBundle(ctx, []store.PushSegment{sqltest.Fresh("q", "a", 2), sqltest.Fresh("q", "b", 1), sqltest.Fresh("r", "a", 1)}, store.WaitForLocks)
 					if err == nil {
 						break
 					}
@@ -223,9 +201,9 @@ func TestDeletionRacesPush(t *testing.T) {
 	require.Positive(t, deleted)
 
 	b.assertNoOrphans()
-	require.EqualValues(t, 360, b.count(`SELECT count(*) FROM queen.log_segments s JOIN queen.log_partitions p ON p.id = s.partition_id
+	require.EqualValues(t, 360, b.Count(`SELECT count(*) FROM queen.log_segments s JOIN queen.log_partitions p ON p.id = s.partition_id
 		JOIN queen.queues q ON q.id = p.queue_id WHERE q.name = 'r'`), "the neighbour queue lost nothing and gained nothing twice")
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_partitions p
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_partitions p
 		WHERE last_offset <> (SELECT COALESCE(max(end_offset), -1) FROM queen.log_segments s WHERE s.partition_id = p.id)`))
 }
 
@@ -233,10 +211,10 @@ func TestDeletionRacesPush(t *testing.T) {
 func (b *bench) assertNoOrphans() {
 	b.t.Helper()
 	for _, table := range []string{"log_txns", "log_dlq"} {
-		require.Zero(b.t, b.count(`SELECT count(*) FROM queen.`+table+` t
+		require.Zero(b.t, b.Count(`SELECT count(*) FROM queen.`+table+` t
 			WHERE NOT EXISTS (SELECT 1 FROM queen.log_partitions p WHERE p.id = t.partition_id)`), "rows of %s without a partition", table)
 	}
-	require.Zero(b.t, b.count(`SELECT count(*) FROM queen.log_segments s FULL JOIN queen.log_txns t
+	require.Zero(b.t, b.Count(`SELECT count(*) FROM queen.log_segments s FULL JOIN queen.log_txns t
 		ON t.partition_id = s.partition_id AND t.base_offset = s.base_offset
 		WHERE s.end_offset IS DISTINCT FROM t.end_offset OR s.created_at IS DISTINCT FROM t.created_at`))
 }
@@ -245,7 +223,7 @@ func (b *bench) assertNoOrphans() {
 func TestPartitionLockLeavesKeyShareAlone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			if _, err := tx.Exec(ctx, `SELECT queen.log_push_one_v1('q', 'p', 1, $1, -1, 'x')`, hash(2)); err != nil {
@@ -259,7 +237,7 @@ func TestPartitionLockLeavesKeyShareAlone(t *testing.T) {
 			if _, err := tx.Exec(ctx, `INSERT INTO queen.log_consumers (partition_id, consumer_group) VALUES ($1, 'h')`, pid); err != nil {
 				return err
 			}
-			b.queued(segment("q", "p", 3))
+			b.Queued(segment("q", "p", 3))
 			return nil
 		})
 	}))

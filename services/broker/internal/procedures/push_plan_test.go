@@ -67,16 +67,16 @@ func planWith(t *testing.T, plans []string, text string) string {
 func TestProbeOfALongWindowIsOneHashJoin(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	push := func(ctx context.Context, conn *pgx.Conn) error {
 		_, err := conn.Exec(ctx, `SELECT queen.log_push_one_v1('q', 'p', 2, $1 || decode(md5('19999c'), 'hex'), -1, 'x')`, hash(77))
 		return err
 	}
 	fill := func() {
-		b.exec(`INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
+		b.Exec(`INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
 			SELECT $1, g * 4 + 3, g * 4 + 6, now(), decode(md5(g::text) || md5(g || 'a') || md5(g || 'b') || md5(g || 'c'), 'hex')
 			FROM generate_series(0, 19999) AS g`, pid)
-		b.exec(`UPDATE queen.log_partitions SET last_offset = 80002 WHERE id = $1`, pid)
+		b.Exec(`UPDATE queen.log_partitions SET last_offset = 80002 WHERE id = $1`, pid)
 	}
 	check := func(plans []string, window string) {
 		probe := planWith(t, plans, "min(f.off)")
@@ -95,7 +95,7 @@ func TestProbeOfALongWindowIsOneHashJoin(t *testing.T) {
 	})
 	check(plans[0], "1")
 	check(plans[1], "20002")
-	b.exec(`ANALYZE`)
+	b.Exec(`ANALYZE`)
 	check(plansOf(t, b, push)[0], "20002")
 }
 
@@ -104,9 +104,9 @@ func TestProbeOfALongWindowIsOneHashJoin(t *testing.T) {
 func TestProbeReadsOnlyAboveWatermark(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	for id := range uint64(50) {
-		b.queued(segment("q", "p", 100+id))
+		b.Queued(segment("q", "p", 100+id))
 	}
 	call := `SELECT queen.log_push_multi_v1('{q}', '{p}', '{1}', ARRAY[$1::bytea], ARRAY[$2::bigint], '{x}', NULL, ARRAY[$3::uuid], '{3600}')`
 	push := func(id uint64, mark int64) []string {
@@ -127,7 +127,7 @@ func TestProbeReadsOnlyAboveWatermark(t *testing.T) {
 func TestPushNeverScansATable(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.push(segment("q", "a", 1), segment("q", "b", 1))
+	b.Push(segment("q", "a", 1), segment("q", "b", 1))
 	plans := plansOf(t, b, func(ctx context.Context, conn *pgx.Conn) error {
 		_, err := conn.Exec(ctx, `SELECT queen.log_push_multi_v1('{q,q,new}', '{a,b,c}', '{1,1,1}', ARRAY[$1::bytea, $1, $1], '{-1,-1,-1}', '{x,x,x}')`, hash(9))
 		return err

@@ -25,13 +25,13 @@ func TestFirstPushCreatesQueueAndPartition(t *testing.T) {
 		".x":              {"", "x"},
 	}
 	for name, want := range cases {
-		v := b.queued(segment(name, "Default", 1))
+		v := b.Queued(segment(name, "Default", 1))
 		require.EqualValues(t, 0, v.BaseOffset)
 		require.WithinDuration(t, time.Now(), v.CreatedAt, time.Minute)
 
 		var namespace, task string
 		var lease, window int
-		b.one([]any{&namespace, &task, &lease, &window}, `SELECT q.namespace, q.task, q.lease_time, q.dedup_window_seconds
+		b.One([]any{&namespace, &task, &lease, &window}, `SELECT q.namespace, q.task, q.lease_time, q.dedup_window_seconds
 			FROM queen.queues q JOIN queen.log_partitions p ON p.queue_id = q.id WHERE p.id = $1 AND q.name = $2`, v.PartitionID, name)
 		require.Equal(t, want, struct{ namespace, task string }{namespace, task}, name)
 		require.Equal(t, []int{60, 3600}, []int{lease, window})
@@ -41,8 +41,8 @@ func TestFirstPushCreatesQueueAndPartition(t *testing.T) {
 func TestPushWritesSegmentAndSidecarOverOneRange(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("q", "p", 1, 2))
-	v := b.queued(segment("q", "p", 3, 4, 5))
+	b.Queued(segment("q", "p", 1, 2))
+	v := b.Queued(segment("q", "p", 3, 4, 5))
 	require.EqualValues(t, 2, v.BaseOffset)
 
 	seg, ok, err := b.store.SegmentAt(t.Context(), v.PartitionID, 3)
@@ -54,7 +54,7 @@ func TestPushWritesSegmentAndSidecarOverOneRange(t *testing.T) {
 	var end, last int64
 	var stamp time.Time
 	var hashes []byte
-	b.one([]any{&end, &stamp, &hashes, &last}, `SELECT t.end_offset, t.created_at, t.hashes, p.last_offset
+	b.One([]any{&end, &stamp, &hashes, &last}, `SELECT t.end_offset, t.created_at, t.hashes, p.last_offset
 		FROM queen.log_txns t JOIN queen.log_partitions p ON p.id = t.partition_id WHERE t.partition_id = $1 AND t.base_offset = 2`, v.PartitionID)
 	require.EqualValues(t, 4, end)
 	require.EqualValues(t, 4, last)
@@ -65,10 +65,10 @@ func TestPushWritesSegmentAndSidecarOverOneRange(t *testing.T) {
 func TestSegmentAtFindsOnlyContainingSegment(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1, 2)).PartitionID
-	b.queued(segment("q", "p", 3, 4))
-	b.queued(segment("q", "p", 5))
-	b.exec(`DELETE FROM queen.log_segments WHERE partition_id = $1 AND base_offset = 2`, pid)
+	pid := b.Queued(segment("q", "p", 1, 2)).PartitionID
+	b.Queued(segment("q", "p", 3, 4))
+	b.Queued(segment("q", "p", 5))
+	b.Exec(`DELETE FROM queen.log_segments WHERE partition_id = $1 AND base_offset = 2`, pid)
 
 	for off, base := range map[int64]int64{-1: -1, 0: 0, 1: 0, 2: -1, 3: -1, 4: 4, 5: -1} {
 		seg, ok, err := b.store.SegmentAt(t.Context(), pid, off)
@@ -86,21 +86,21 @@ func TestSegmentAtFindsOnlyContainingSegment(t *testing.T) {
 func TestDuplicateSegmentIsNotWrittenAndDisturbsNoOther(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`SELECT queen.configure_queue_v3('q', '{"dedupWindowSeconds": 0}', '00000000-0000-0000-0000-000000000001', '{dedupWindowSeconds}')`)
-	b.queued(segment("q", "p", 1, 2))
-	b.queued(segment("q", "p", 2, 3)) // 2 is stored twice while the window is off
-	b.exec(`SELECT queen.configure_queue_v3('q', '{}', '00000000-0000-0000-0000-000000000001', '{dedupWindowSeconds}')`)
+	b.Exec(`SELECT queen.configure_queue_v3('q', '{"dedupWindowSeconds": 0}', '00000000-0000-0000-0000-000000000001', '{dedupWindowSeconds}')`)
+	b.Queued(segment("q", "p", 1, 2))
+	b.Queued(segment("q", "p", 2, 3)) // 2 is stored twice while the window is off
+	b.Exec(`SELECT queen.configure_queue_v3('q', '{}', '00000000-0000-0000-0000-000000000001', '{dedupWindowSeconds}')`)
 
-	v := b.push(segment("q", "other", 2), segment("q", "p", 9, 3, 2, 8, 1), segment("q", "more", 1))
+	v := b.Push(segment("q", "other", 2), segment("q", "p", 9, 3, 2, 8, 1), segment("q", "more", 1))
 	require.Equal(t, store.PushQueued, v[0].Status, "another partition is another window")
 	require.Equal(t, store.PushDuplicate, v[1].Status)
 	require.Equal(t, []store.Dup{{Index: 1, Offset: 3}, {Index: 2, Offset: 1}, {Index: 4, Offset: 0}}, v[1].Dups,
 		"ascending by frame, the smallest offset of each")
 	require.Equal(t, store.PushQueued, v[2].Status)
 
-	require.EqualValues(t, 4, b.queued(segment("q", "p", 9, 8)).BaseOffset, "a duplicate allocates nothing")
-	require.EqualValues(t, 3, b.count(`SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, v[1].PartitionID))
-	require.EqualValues(t, 3, b.count(`SELECT count(*) FROM queen.log_segments WHERE partition_id = $1`, v[1].PartitionID))
+	require.EqualValues(t, 4, b.Queued(segment("q", "p", 9, 8)).BaseOffset, "a duplicate allocates nothing")
+	require.EqualValues(t, 3, b.Count(`SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, v[1].PartitionID))
+	require.EqualValues(t, 3, b.Count(`SELECT count(*) FROM queen.log_segments WHERE partition_id = $1`, v[1].PartitionID))
 }
 
 func TestDedupWindow(t *testing.T) {
@@ -117,21 +117,21 @@ func TestDedupWindow(t *testing.T) {
 	}
 	b := setup(t)
 	for name, c := range cases {
-		b.exec(`SELECT queen.configure_queue_v3($1, jsonb_build_object('dedupWindowSeconds', $2::int), '00000000-0000-0000-0000-000000000001', '{dedupWindowSeconds}')`, name, c.window)
-		first := b.queued(segment(name, "p", 7))
-		b.exec(`UPDATE queen.log_txns SET created_at = now() - $2::text::interval WHERE partition_id = $1`, first.PartitionID, c.age)
-		require.Equal(t, c.want, b.push(segment(name, "p", 7))[0].Status, name)
+		b.Exec(`SELECT queen.configure_queue_v3($1, jsonb_build_object('dedupWindowSeconds', $2::int), '00000000-0000-0000-0000-000000000001', '{dedupWindowSeconds}')`, name, c.window)
+		first := b.Queued(segment(name, "p", 7))
+		b.Exec(`UPDATE queen.log_txns SET created_at = now() - $2::text::interval WHERE partition_id = $1`, first.PartitionID, c.age)
+		require.Equal(t, c.want, b.Push(segment(name, "p", 7))[0].Status, name)
 	}
-	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.log_txns t JOIN queen.log_partitions p ON p.id = t.partition_id
+	require.EqualValues(t, 2, b.Count(`SELECT count(*) FROM queen.log_txns t JOIN queen.log_partitions p ON p.id = t.partition_id
 		JOIN queen.queues q ON q.id = p.queue_id WHERE q.dedup_window_seconds = 0`), "the sidecar is written with the window off")
 }
 
 func TestMintedSegmentSkipsTheProbe(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	first := b.queued(segment("q", "p", 1))
-	require.EqualValues(t, 1, b.queued(minted(1)).BaseOffset)
-	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, first.PartitionID),
+	first := b.Queued(segment("q", "p", 1))
+	require.EqualValues(t, 1, b.Queued(minted(1)).BaseOffset)
+	require.EqualValues(t, 2, b.Count(`SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, first.PartitionID),
 		"minted hashes enter the sidecar: a client may send one back")
 }
 
@@ -142,8 +142,8 @@ func TestWatermarkCountsOnlyForItsPartitionAndWindow(t *testing.T) {
 	b := setup(t)
 	partition := func() uuid.UUID {
 		queue := uuid.NewString()
-		b.queued(segment(queue, "p", 1))
-		return b.queued(segment(queue, "p", 2)).PartitionID
+		b.Queued(segment(queue, "p", 1))
+		return b.Queued(segment(queue, "p", 2)).PartitionID
 	}
 	cases := map[string]struct {
 		pid    func(uuid.UUID) uuid.UUID
@@ -164,8 +164,8 @@ func TestWatermarkCountsOnlyForItsPartitionAndWindow(t *testing.T) {
 	for name, c := range cases {
 		pid := partition()
 		var queue string
-		b.one([]any{&queue}, `SELECT q.name FROM queen.queues q JOIN queen.log_partitions p ON p.queue_id = q.id WHERE p.id = $1`, pid)
-		v := b.push(marked(segment(queue, "p", 1), c.pid(pid), c.mark, c.window))[0]
+		b.One([]any{&queue}, `SELECT q.name FROM queen.queues q JOIN queen.log_partitions p ON p.queue_id = q.id WHERE p.id = $1`, pid)
+		v := b.Push(marked(segment(queue, "p", 1), c.pid(pid), c.mark, c.window))[0]
 		require.Equal(t, c.want, v.Status, "watermark %s", name)
 		require.Equal(t, pid, v.PartitionID)
 	}
@@ -176,39 +176,39 @@ func own(pid uuid.UUID) uuid.UUID { return pid }
 func TestWatermarkIsIgnoredForRecreatedPartition(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	old := b.queued(segment("q", "p", 1)).PartitionID
+	old := b.Queued(segment("q", "p", 1)).PartitionID
 	_, err := b.store.DeleteQueue(t.Context(), store.DefaultTenant(), "q")
 	require.NoError(t, err)
-	b.queued(segment("q", "p", 1))
-	require.Equal(t, store.PushDuplicate, b.push(marked(segment("q", "p", 1), old, 0, 3600))[0].Status)
+	b.Queued(segment("q", "p", 1))
+	require.Equal(t, store.PushDuplicate, b.Push(marked(segment("q", "p", 1), old, 0, 3600))[0].Status)
 }
 
 func TestProbeStartsAtRowContainingWatermark(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1, 2)).PartitionID
-	b.queued(segment("q", "p", 3, 4, 5)) // offsets 2 to 4
-	b.queued(segment("q", "p", 6))
+	pid := b.Queued(segment("q", "p", 1, 2)).PartitionID
+	b.Queued(segment("q", "p", 3, 4, 5)) // offsets 2 to 4
+	b.Queued(segment("q", "p", 6))
 
-	v := b.push(marked(segment("q", "p", 5, 6), pid, 3, 3600))[0]
+	v := b.Push(marked(segment("q", "p", 5, 6), pid, 3, 3600))[0]
 	require.Equal(t, []store.Dup{{Index: 0, Offset: 4}, {Index: 1, Offset: 5}}, v.Dups)
-	require.EqualValues(t, 6, b.queued(marked(segment("q", "p", 1), pid, 3, 3600)).BaseOffset)
+	require.EqualValues(t, 6, b.Queued(marked(segment("q", "p", 1), pid, 3, 3600)).BaseOffset)
 }
 
 func TestProbeIgnoresRowsBelowSidecarStart(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
-	b.queued(segment("q", "p", 2))
-	b.exec(`UPDATE queen.log_partitions SET txns_start = 1 WHERE id = $1`, pid)
-	require.Equal(t, store.PushQueued, b.push(segment("q", "p", 1))[0].Status)
-	require.Equal(t, store.PushDuplicate, b.push(segment("q", "p", 2))[0].Status)
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
+	b.Queued(segment("q", "p", 2))
+	b.Exec(`UPDATE queen.log_partitions SET txns_start = 1 WHERE id = $1`, pid)
+	require.Equal(t, store.PushQueued, b.Push(segment("q", "p", 1))[0].Status)
+	require.Equal(t, store.PushDuplicate, b.Push(segment("q", "p", 2))[0].Status)
 }
 
 func TestOnePartitionMayOccurSeveralTimesInACall(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	v := b.push(segment("q", "p", 1, 2), segment("q", "r", 1), segment("q", "p", 2, 3), segment("q", "p", 3), segment("q", "r", 4))
+	v := b.Push(segment("q", "p", 1, 2), segment("q", "r", 1), segment("q", "p", 2, 3), segment("q", "p", 3), segment("q", "r", 4))
 	require.Equal(t, []store.PushStatus{store.PushQueued, store.PushQueued, store.PushDuplicate, store.PushQueued, store.PushQueued},
 		[]store.PushStatus{v[0].Status, v[1].Status, v[2].Status, v[3].Status, v[4].Status})
 	require.Equal(t, []store.Dup{{Index: 0, Offset: 1}}, v[2].Dups)
@@ -219,7 +219,7 @@ func TestOnePartitionMayOccurSeveralTimesInACall(t *testing.T) {
 func TestRolledBackPushLeavesNoHole(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("q", "p", 1))
+	b.Queued(segment("q", "p", 1))
 	require.ErrorIs(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			var base int64
@@ -230,7 +230,7 @@ func TestRolledBackPushLeavesNoHole(t *testing.T) {
 			return context.Canceled
 		})
 	}), context.Canceled)
-	require.EqualValues(t, 1, b.queued(segment("q", "p", 2)).BaseOffset)
+	require.EqualValues(t, 1, b.Queued(segment("q", "p", 2)).BaseOffset)
 }
 
 func TestMalformedPushWritesNothing(t *testing.T) {
@@ -268,12 +268,12 @@ func TestMalformedPushWritesNothing(t *testing.T) {
 		require.Contains(t, pg.Message, c.text, name)
 	}
 	for _, table := range []string{"queues", "log_partitions", "log_segments", "log_txns"} {
-		require.Zero(t, b.count(`SELECT count(*) FROM queen.`+table), table)
+		require.Zero(t, b.Count(`SELECT count(*) FROM queen.`+table), table)
 	}
 	_, err := b.store.PushBundle(t.Context(), []store.PushSegment{segment("", "p", 1)}, store.WaitForLocks)
 	require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err))
 	require.False(t, sqlcall.Ambiguous(err))
-	require.Empty(t, b.push(), "no segments, no results")
+	require.Empty(t, b.Push(), "no segments, no results")
 }
 
 func TestTenantsShareNamesAndNothingElse(t *testing.T) {
@@ -281,7 +281,7 @@ func TestTenantsShareNamesAndNothingElse(t *testing.T) {
 	b := setup(t)
 	mine, theirs := segment("q", "p", 1), segment("q", "p", 1)
 	theirs.Tenant = uuid.New()
-	v := b.push(mine, theirs)
+	v := b.Push(mine, theirs)
 	require.NotEqual(t, v[0].PartitionID, v[1].PartitionID)
 	for _, result := range v {
 		require.Equal(t, store.PushQueued, result.Status)
@@ -289,22 +289,22 @@ func TestTenantsShareNamesAndNothingElse(t *testing.T) {
 	}
 	_, err := b.store.DeleteQueue(t.Context(), theirs.Tenant, "q")
 	require.NoError(t, err)
-	require.Equal(t, store.PushDuplicate, b.push(mine)[0].Status, "the other tenant's queue is untouched")
+	require.Equal(t, store.PushDuplicate, b.Push(mine)[0].Status, "the other tenant's queue is untouched")
 }
 
 func TestSegmentTimestampNeverDecreases(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() + interval '1 hour' WHERE id = $1`, pid)
-	ahead := b.queued(segment("q", "p", 2)).CreatedAt
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
+	b.Exec(`UPDATE queen.log_partitions SET last_write_at = now() + interval '1 hour' WHERE id = $1`, pid)
+	ahead := b.Queued(segment("q", "p", 2)).CreatedAt
 	require.Greater(t, time.Until(ahead), 50*time.Minute, "a clock behind last_write_at does not count")
 
 	// Generation 6 left last_write_at up to a second behind the newest segment, and set no written_at.
-	b.exec(`UPDATE queen.log_partitions SET written_at = NULL WHERE id = $1`, pid)
-	b.exec(`UPDATE queen.log_txns SET created_at = created_at + interval '900 ms' WHERE partition_id = $1 AND base_offset = 1`, pid)
-	require.Equal(t, ahead.Add(900*time.Millisecond), b.queued(segment("q", "p", 3)).CreatedAt)
-	require.False(t, b.queued(segment("q", "p", 4)).CreatedAt.Before(ahead.Add(900*time.Millisecond)))
+	b.Exec(`UPDATE queen.log_partitions SET written_at = NULL WHERE id = $1`, pid)
+	b.Exec(`UPDATE queen.log_txns SET created_at = created_at + interval '900 ms' WHERE partition_id = $1 AND base_offset = 1`, pid)
+	require.Equal(t, ahead.Add(900*time.Millisecond), b.Queued(segment("q", "p", 3)).CreatedAt)
+	require.False(t, b.Queued(segment("q", "p", 4)).CreatedAt.Before(ahead.Add(900*time.Millisecond)))
 }
 
 func minted(id uint64) store.PushSegment {

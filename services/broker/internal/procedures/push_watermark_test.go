@@ -11,31 +11,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // pushes returns the two code paths of a push: one partition and several.
 func pushes() map[string]func(queue string) []store.PushSegment {
 	return map[string]func(queue string) []store.PushSegment{
-		"one partition": func(queue string) []store.PushSegment { return []store.PushSegment{fresh(queue, "a", 3)} },
+		"one partition": func(queue string) []store.PushSegment { return []store.PushSegment{sqltest.Fresh(queue, "a", 3)} },
 		"several": func(queue string) []store.PushSegment {
-			return []store.PushSegment{fresh(queue, "a", 3), fresh(queue, "b", 2)}
+			return []store.PushSegment{sqltest.Fresh(queue, "a", 3), sqltest.Fresh(queue, "b", 2)}
 		},
 	}
 }
 
 func watermarks(b *bench, pid uuid.UUID) (live, txn *time.Time) {
-	b.one([]any{&live, &txn}, `SELECT oldest_live_at, oldest_txn_at FROM queen.log_partitions WHERE id = $1`, pid)
+	b.One([]any{&live, &txn}, `SELECT oldest_live_at, oldest_txn_at FROM queen.log_partitions WHERE id = $1`, pid)
 	return live, txn
-}
-
-// wrong counts the partitions whose start offsets or watermarks disagree with their rows.
-func (b *bench) wrong() int64 {
-	b.t.Helper()
-	return b.count(`SELECT count(*) FROM queen.log_partitions AS p
-		LEFT JOIN LATERAL (SELECT base_offset, created_at FROM queen.log_segments WHERE partition_id = p.id ORDER BY base_offset LIMIT 1) AS s ON TRUE
-		LEFT JOIN LATERAL (SELECT base_offset, created_at FROM queen.log_txns WHERE partition_id = p.id ORDER BY base_offset LIMIT 1) AS t ON TRUE
-		WHERE p.log_start <> coalesce(s.base_offset, p.last_offset + 1) OR p.oldest_live_at IS DISTINCT FROM s.created_at
-		   OR p.txns_start <> coalesce(t.base_offset, p.last_offset + 1) OR p.oldest_txn_at IS DISTINCT FROM t.created_at`)
 }
 
 // The first push to an empty partition sets its watermarks, and later pushes leave them alone until
@@ -46,18 +37,18 @@ func TestAPushSetsTheWatermarksOfEmptyPartitions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			first := b.push(segments("q")...)
-			require.Zero(t, b.wrong())
-			b.push(segments("q")...)
+			first := b.Push(segments("q")...)
+			require.Zero(t, b.WrongWatermarks())
+			b.Push(segments("q")...)
 			for _, v := range first {
 				live, txn := watermarks(b, v.PartitionID)
 				require.True(t, v.CreatedAt.Equal(*live))
 				require.True(t, v.CreatedAt.Equal(*txn))
 			}
-			b.exec(`DELETE FROM queen.log_segments`)
-			b.exec(`UPDATE queen.log_partitions SET log_start = last_offset + 1, oldest_live_at = NULL`)
-			third := b.push(segments("q")...)
-			require.Zero(t, b.wrong())
+			b.Exec(`DELETE FROM queen.log_segments`)
+			b.Exec(`UPDATE queen.log_partitions SET log_start = last_offset + 1, oldest_live_at = NULL`)
+			third := b.Push(segments("q")...)
+			require.Zero(t, b.WrongWatermarks())
 			for i, v := range third {
 				live, txn := watermarks(b, v.PartitionID)
 				require.True(t, v.CreatedAt.Equal(*live), "its segments were gone")
@@ -75,9 +66,9 @@ func TestPushKeepsUnknownWatermarkNull(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			b.push(segments("q")...)
-			b.exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL, oldest_txn_at = NULL`)
-			for _, v := range b.push(segments("q")...) {
+			b.Push(segments("q")...)
+			b.Exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL, oldest_txn_at = NULL`)
+			for _, v := range b.Push(segments("q")...) {
 				live, txn := watermarks(b, v.PartitionID)
 				require.Nil(t, live)
 				require.Nil(t, txn)
@@ -94,10 +85,10 @@ func TestSteadyPushesAreHOTUpdates(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			partitions := len(b.push(segments("q")...))
+			partitions := len(b.Push(segments("q")...))
 			// A last write in the future keeps last_write_at from changing during the test.
-			b.exec(`UPDATE queen.log_partitions SET last_write_at = now() + interval '1 hour'`)
-			b.exec(`VACUUM queen.log_partitions`)
+			b.Exec(`UPDATE queen.log_partitions SET last_write_at = now() + interval '1 hour'`)
+			b.Exec(`VACUUM queen.log_partitions`)
 			require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 				return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 					before, err := updatesOf(ctx, tx)

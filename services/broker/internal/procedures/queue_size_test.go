@@ -17,12 +17,12 @@ func TestBoundedQueuesAreCountedAsInTheStatistics(t *testing.T) {
 	b.configure("large", `{"maxSize": 7}`, false)
 	b.configure("inactive", `{"maxSize": 7, "maxSizeActive": false}`, false)
 	b.configure("unbounded", `{}`, false)
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start)
 		SELECT q.id, n, 19, n % 21 FROM queen.queues AS q, generate_series(1, $1::int) AS n WHERE q.name = 'large'`, longtest.Pick(200, 100_000))
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed)
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed)
 		SELECT p.id, g.name, p.name::int * g.step % 20
 		FROM queen.log_partitions AS p, (VALUES ('a', 3), ('b', 7), ('__QUEUE_MODE__', 2)) AS g (name, step) WHERE p.name::int % g.step <> 0`)
-	b.exec(`SELECT queen.log_refresh_all_stats_v1()`)
+	b.Exec(`SELECT queen.log_refresh_all_stats_v1()`)
 
 	queues, err := b.store.BoundedQueues(t.Context())
 	require.NoError(t, err)
@@ -36,7 +36,7 @@ func TestBoundedQueuesAreCountedAsInTheStatistics(t *testing.T) {
 	pending, err := b.store.QueuesPending(t.Context(), []uuid.UUID{ids["large"], uuid.New(), ids["empty"]})
 	require.NoError(t, err)
 	t.Logf("counted in %s", time.Since(began))
-	want := b.count(`SELECT pending_messages FROM queen.queue_figures_v1($1)`, ids["large"])
+	want := b.Count(`SELECT pending_messages FROM queen.queue_figures_v1($1)`, ids["large"])
 	require.Positive(t, want)
 	require.Equal(t, []int64{want, 0, 0}, pending)
 }

@@ -18,13 +18,14 @@ import (
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // everyOption returns an SQL expression's value for each row o of the option table, so that a new option needs no line
 // in these tests. It leaves out the labels, which the result of Configure has elsewhere.
 func (b *bench) everyOption(value string) (options map[string]any) {
 	b.t.Helper()
-	b.one([]any{&options}, `SELECT jsonb_object_agg(o.r_key, `+value+`) - '{namespace,task}'::TEXT[]
+	b.One([]any{&options}, `SELECT jsonb_object_agg(o.r_key, `+value+`) - '{namespace,task}'::TEXT[]
 		FROM queen.queue_option_table_v1() WITH ORDINALITY AS o`)
 	return options
 }
@@ -59,7 +60,7 @@ func TestConfigureReturnsEffectiveOptions(t *testing.T) {
 		"configured": true, "queueId": id, "partitionId": nil, "queue": "q", "namespace": "", "task": "",
 		"storage": "segments", "options": b.defaults(),
 	}, out)
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_partitions`), "no partition is created")
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_partitions`), "no partition is created")
 	require.Equal(t, true, b.configure("", `{}`, false)["configured"], "the empty name is legal")
 }
 
@@ -115,7 +116,7 @@ func TestMergeIntoANewQueueTakesTheDefaults(t *testing.T) {
 	b := setup(t)
 	require.Equal(t, with(b.defaults(), map[string]any{"priority": 5.0}), b.configure("new", `{"priority": 5}`, true)["options"])
 
-	b.queued(segment("pushed.in", "p", 1))
+	b.Queued(segment("pushed.in", "p", 1))
 	out := b.configure("pushed.in", `{"priority": 5}`, true)
 	require.Equal(t, with(b.defaults(), map[string]any{"priority": 5.0, "leaseTime": 60.0, "retryLimit": 3.0, "retryDelay": 0.0, "retryBackoff": 1.0}), out["options"], "a pushed queue keeps its lease")
 	require.Equal(t, []any{"pushed", "in"}, []any{out["namespace"], out["task"]})
@@ -184,8 +185,8 @@ func TestConfigureRejectsWrongValuesAndWritesNothing(t *testing.T) {
 	}
 	require.Contains(t, b.configure("old", `{"leaseTime": "soon"}`, false)["error"], `got "soon"`)
 	require.Equal(t, "queue", b.configure(string(make256('q')), `{}`, false)["invalid"])
-	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.queues`), "nothing was created")
-	require.EqualValues(t, 77, b.count(`SELECT lease_time FROM queen.queues`), "nothing was changed")
+	require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.queues`), "nothing was created")
+	require.EqualValues(t, 77, b.Count(`SELECT lease_time FROM queen.queues`), "nothing was changed")
 }
 
 func make256(c byte) []byte {
@@ -210,7 +211,7 @@ func TestConcurrentConfigureCreatesOneQueue(t *testing.T) {
 		})
 	}
 	require.NoError(t, group.Wait())
-	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.queues`))
+	require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.queues`))
 	got := object(t, get(b, "q"))["options"].(map[string]any)
 	for _, key := range options {
 		require.Equal(t, 42.0, got[key], "%s: no merge is lost", key)
@@ -224,7 +225,7 @@ func TestQueueSettings(t *testing.T) {
 	require.NoError(t, err)
 	require.False(t, ok)
 
-	b.queued(segment("q", "p", 1))
+	b.Queued(segment("q", "p", 1))
 	q, ok, err := b.store.QueueSettings(t.Context(), store.DefaultTenant(), "q")
 	require.NoError(t, err)
 	require.True(t, ok)
@@ -232,7 +233,7 @@ func TestQueueSettings(t *testing.T) {
 	require.Equal(t, queues.QueueSettings{ID: q.ID, DedupWindow: 3600, LeaseTime: 60}, q.QueueSettings)
 
 	b.configure("q", `{"dedupWindowSeconds": 5, "minPopWaitTime": 6, "windowBuffer": 7, "delayedProcessing": 8, "leaseTime": 9}`, false)
-	b.exec(`UPDATE queen.queues SET encryption_enabled = TRUE`) // the option needs a key
+	b.Exec(`UPDATE queen.queues SET encryption_enabled = TRUE`) // the option needs a key
 	id := q.ID
 	q, ok, err = b.store.QueueSettings(t.Context(), store.DefaultTenant(), "q")
 	require.NoError(t, err)
@@ -248,16 +249,16 @@ func TestQueueSettings(t *testing.T) {
 func TestDeleteQueueRemovesAllThatBelongsToIt(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
-	keep := b.queued(segment("keep", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
+	keep := b.Queued(segment("keep", "p", 1)).PartitionID
 	for _, id := range []uuid.UUID{pid, keep} {
-		b.exec(`INSERT INTO queen.log_consumers (partition_id) VALUES ($1)`, id)
-		b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") VALUES ($1, 'g', 0)`, id)
-		b.exec(`INSERT INTO queen.consumer_watermarks (queue_id, consumer_group) SELECT queue_id, 'g' FROM queen.log_partitions WHERE id = $1`, id)
-		b.exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
+		b.Exec(`INSERT INTO queen.log_consumers (partition_id) VALUES ($1)`, id)
+		b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") VALUES ($1, 'g', 0)`, id)
+		b.Exec(`INSERT INTO queen.consumer_watermarks (queue_id, consumer_group) SELECT queue_id, 'g' FROM queen.log_partitions WHERE id = $1`, id)
+		b.Exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
 			SELECT 'g', queue_id, 'all', now() FROM queen.log_partitions WHERE id = $1`, id)
-		b.exec(`INSERT INTO queen.stats (stat_type, stat_key, queue_id) SELECT 'queue', queue_id, queue_id FROM queen.log_partitions WHERE id = $1`, id)
-		b.exec(`INSERT INTO queen.message_traces (partition_id, transaction_id) VALUES ($1, 't')`, id)
+		b.Exec(`INSERT INTO queen.stats (stat_type, stat_key, queue_id) SELECT 'queue', queue_id, queue_id FROM queen.log_partitions WHERE id = $1`, id)
+		b.Exec(`INSERT INTO queen.message_traces (partition_id, transaction_id) VALUES ($1, 't')`, id)
 	}
 
 	doc, err := b.store.DeleteQueue(t.Context(), store.DefaultTenant(), "q")
@@ -265,14 +266,14 @@ func TestDeleteQueueRemovesAllThatBelongsToIt(t *testing.T) {
 	require.JSONEq(t, `{"deleted": true, "queue": "q", "existed": true}`, string(doc))
 	for _, table := range []string{"queues", "log_partitions", "log_segments", "log_txns", "log_consumers", "log_dlq",
 		"consumer_watermarks", "consumer_groups_metadata", "stats", "message_traces"} {
-		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.`+table), "%s keeps the other queue's row alone", table)
+		require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.`+table), "%s keeps the other queue's row alone", table)
 	}
 
 	doc, err = b.store.DeleteQueue(t.Context(), store.DefaultTenant(), "q")
 	require.NoError(t, err)
 	require.JSONEq(t, `{"deleted": false, "queue": "q", "existed": false, "message": "Queue not found, nothing was deleted"}`, string(doc))
 
-	again := b.queued(segment("q", "p", 1))
+	again := b.Queued(segment("q", "p", 1))
 	require.Zero(t, again.BaseOffset, "offsets start anew")
 	require.NotEqual(t, pid, again.PartitionID)
 }
@@ -282,7 +283,7 @@ func TestDeleteQueueRemovesAllThatBelongsToIt(t *testing.T) {
 func TestDeleteQueueWaitsForWritersOfItsPartitions(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("q", "p", 1))
+	b.Queued(segment("q", "p", 1))
 	deleted := make(chan error, 1)
 	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
@@ -293,12 +294,12 @@ func TestDeleteQueueWaitsForWritersOfItsPartitions(t *testing.T) {
 				_, err := b.store.DeleteQueue(t.Context(), store.DefaultTenant(), "q")
 				deleted <- err
 			}()
-			return waitUntilBlocked(ctx, tx, 1)
+			return sqltest.WaitUntilBlocked(ctx, tx, 1)
 		})
 	}))
 	require.NoError(t, <-deleted)
 	b.assertNoOrphans()
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_txns`), "what landed before is deleted too")
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_txns`), "what landed before is deleted too")
 }
 
 func TestListQueues(t *testing.T) {
@@ -312,11 +313,11 @@ func TestListQueues(t *testing.T) {
 	require.Empty(t, list(store.DefaultTenant()))
 
 	b.configure("empty", `{"namespace": "n", "task": "t"}`, false)
-	b.push(segment("b.c", "p", 1, 2), segment("b.c", "r", 1))
-	b.push(segment("b.c", "p", 3))
-	b.exec(`UPDATE queen.log_partitions SET log_start = 2 WHERE name = 'p'`)
-	b.exec(`DELETE FROM queen.log_segments s USING queen.log_partitions p WHERE p.id = s.partition_id AND s.end_offset < p.log_start`)
-	b.exec(`INSERT INTO queen.stats (stat_type, stat_key, queue_id, pending_messages, processing_messages, retained_bytes)
+	b.Push(segment("b.c", "p", 1, 2), segment("b.c", "r", 1))
+	b.Push(segment("b.c", "p", 3))
+	b.Exec(`UPDATE queen.log_partitions SET log_start = 2 WHERE name = 'p'`)
+	b.Exec(`DELETE FROM queen.log_segments s USING queen.log_partitions p WHERE p.id = s.partition_id AND s.end_offset < p.log_start`)
+	b.Exec(`INSERT INTO queen.stats (stat_type, stat_key, queue_id, pending_messages, processing_messages, retained_bytes)
 		SELECT 'queue', id, id, 5, 3, 999 FROM queen.queues WHERE name = 'b.c'`)
 
 	queues := list(store.DefaultTenant())
@@ -351,7 +352,7 @@ func TestListQueuesReportsKeyAndTimerUsage(t *testing.T) {
 	}
 	const nothing = `{"queues":[],"kvRows":0,"kvBytes":0,"timerBytes":0}`
 	require.JSONEq(t, nothing, list(store.DefaultTenant()), "nothing is measured yet")
-	b.exec(`INSERT INTO queen.kv_usage (tenant_id, kv_rows, kv_bytes, timer_rows, timer_bytes) VALUES ($1, 3, 12345678901, 5, 6)`,
+	b.Exec(`INSERT INTO queen.kv_usage (tenant_id, kv_rows, kv_bytes, timer_rows, timer_bytes) VALUES ($1, 3, 12345678901, 5, 6)`,
 		store.DefaultTenant())
 	require.JSONEq(t, `{"queues":[],"kvRows":3,"kvBytes":12345678901,"timerBytes":6}`, list(store.DefaultTenant()))
 	require.JSONEq(t, nothing, list(uuid.New()), "they are of one tenant")
@@ -376,15 +377,15 @@ func TestGetQueueCountsByWatermarks(t *testing.T) {
 	// far behind.
 	var pid uuid.UUID
 	for id := range uint64(5) {
-		pid = b.queued(segment("q", "p", 2*id, 2*id+1)).PartitionID
+		pid = b.Queued(segment("q", "p", 2*id, 2*id+1)).PartitionID
 	}
-	b.exec(`DELETE FROM queen.log_segments WHERE partition_id = $1 AND base_offset = 0`, pid)
-	b.exec(`UPDATE queen.log_partitions SET log_start = 2 WHERE id = $1`, pid)
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, batch_end, lease_expires_at) VALUES
+	b.Exec(`DELETE FROM queen.log_segments WHERE partition_id = $1 AND base_offset = 0`, pid)
+	b.Exec(`UPDATE queen.log_partitions SET log_start = 2 WHERE id = $1`, pid)
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, batch_end, lease_expires_at) VALUES
 		($1, 'slow', 3, 5, now() + interval '1 hour'), ($1, 'fast', 6, 8, now() - interval '1 hour'), ($1, '__QUEUE_MODE__', -1, NULL, NULL)`, pid)
-	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") VALUES ($1, 'slow', 2)`, pid)
-	b.queued(segment("q", "idle", 1))
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, committed) SELECT id, 0 FROM queen.log_partitions WHERE name = 'idle'`)
+	b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") VALUES ($1, 'slow', 2)`, pid)
+	b.Queued(segment("q", "idle", 1))
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, committed) SELECT id, 0 FROM queen.log_partitions WHERE name = 'idle'`)
 	b.configure("q", `{"priority": 4}`, true)
 
 	out := object(t, get(b, "q"))
@@ -405,7 +406,7 @@ func TestGetQueueCountsByWatermarks(t *testing.T) {
 
 	oldest, newest := stampOf(b, pid, 4), stampOf(b, pid, 8)
 	require.Equal(t, []any{oldest, newest}, []any{busy["oldestMessage"], busy["newestMessage"]})
-	b.exec(`DELETE FROM queen.log_segments WHERE partition_id = $1 AND base_offset = 4`, pid)
+	b.Exec(`DELETE FROM queen.log_segments WHERE partition_id = $1 AND base_offset = 4`, pid)
 	busy = object(t, get(b, "q"))["partitions"].([]any)[1].(map[string]any)
 	require.Equal(t, stampOf(b, pid, 6), busy["oldestMessage"], "the next one after a gap")
 }
@@ -413,7 +414,7 @@ func TestGetQueueCountsByWatermarks(t *testing.T) {
 func stampOf(b *bench, pid uuid.UUID, base int64) (text string) {
 	b.t.Helper()
 	// The API truncates timestamps to milliseconds.
-	b.one([]any{&text}, `SELECT to_char(date_trunc('milliseconds', created_at) AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')
+	b.One([]any{&text}, `SELECT to_char(date_trunc('milliseconds', created_at) AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')
 		FROM queen.log_segments WHERE partition_id = $1 AND base_offset = $2`, pid, base)
 	return text
 }
@@ -422,7 +423,7 @@ func TestTimestampFormats(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	var micros, millis string
-	b.one([]any{&micros, &millis}, `SELECT queen.iso_us_v1('2026-01-02 03:04:05.0067+00'), queen.iso_ms_v1('2026-01-02 05:04:05.0999+02')`)
+	b.One([]any{&micros, &millis}, `SELECT queen.iso_us_v1('2026-01-02 03:04:05.0067+00'), queen.iso_ms_v1('2026-01-02 05:04:05.0999+02')`)
 	require.Equal(t, []string{"2026-01-02T03:04:05.006700Z", "2026-01-02T03:04:05.099Z"}, []string{micros, millis})
 }
 
@@ -433,7 +434,7 @@ func TestDetailsListABoundedNumberOfPartitions(t *testing.T) {
 	const shown = 10_000
 	b := setup(t)
 	b.configure("q", `{}`, false)
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, oldest_live_at)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, oldest_live_at)
 		SELECT q.id, lpad(n::text, 6, '0'), 0, now() FROM queen.queues AS q, generate_series(1, $1::int) AS n`, shown)
 	tenant := store.DefaultTenant()
 	details := map[string]func() (json.RawMessage, error){
@@ -446,7 +447,7 @@ func TestDetailsListABoundedNumberOfPartitions(t *testing.T) {
 		require.Len(t, doc["partitions"], shown, name)
 		require.NotContains(t, doc, "partitionsTruncated", name)
 	}
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, oldest_live_at) SELECT q.id, '000000', 6, now() FROM queen.queues AS q`)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, oldest_live_at) SELECT q.id, '000000', 6, now() FROM queen.queues AS q`)
 	for name, detail := range details {
 		doc := read[document](t)(detail())
 		require.Len(t, doc["partitions"], shown, name)
@@ -459,10 +460,10 @@ func TestDetailsListABoundedNumberOfPartitions(t *testing.T) {
 func TestListQueuesFromTheLastRefresh(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.push(segment("q", "p", 1, 2))
+	b.Push(segment("q", "p", 1, 2))
 	b.refresh()
-	b.exec(`SELECT queen.log_stats_bytes_write_v1(ARRAY[id], '{1}', '{1}') FROM queen.queues`)
-	b.push(segment("q", "r", 1, 2, 3))
+	b.Exec(`SELECT queen.log_stats_bytes_write_v1(ARRAY[id], '{1}', '{1}') FROM queen.queues`)
+	b.Push(segment("q", "r", 1, 2, 3))
 	list := func(cached bool) document {
 		doc, err := b.store.ListQueues(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), reports.QueueList{Cached: cached})
 		return read[document](t)(doc, err)["queues"].([]any)[0].(document)

@@ -40,8 +40,8 @@ func TestLostLeasesShareOneScanOfTheCursors(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pids := b.partitions(1, "leased", "acked", "kept")
-	b.exec(`DELETE FROM queen.log_consumers`)
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, worker_id, lease_expires_at, auto_acked) VALUES
+	b.Exec(`DELETE FROM queen.log_consumers`)
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, worker_id, lease_expires_at, auto_acked) VALUES
 		($1, 'g', -1, 'w1', now() + interval '1 hour', NULL),
 		($2, 'g', 0, NULL, NULL, ARRAY[hashtextextended('w2', 0), 0, 0]),
 		($3, 'g', -1, 'another', now() + interval '1 hour', NULL)`, pids["leased"], pids["acked"], pids["kept"])

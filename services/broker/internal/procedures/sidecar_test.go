@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 func (b *bench) partitionState(queue, partition string, known uuid.UUID, window int) store.LaneState {
@@ -29,7 +30,7 @@ func TestLookupOfUnknownPartition(t *testing.T) {
 	b.configure("q", `{"dedupWindowSeconds": 60}`, false)
 	require.Equal(t, store.LaneState{Window: 60, Last: -1, Start: store.NoStart}, b.partitionState("q", "p", uuid.Nil, 0), "an unknown partition")
 	b.configure("off", `{"dedupWindowSeconds": 0}`, false)
-	pid := b.queued(segment("off", "p", 1)).PartitionID
+	pid := b.Queued(segment("off", "p", 1)).PartitionID
 	require.Equal(t, store.LaneState{PartitionID: pid, Last: 0, Start: store.NoStart}, b.partitionState("off", "p", uuid.Nil, 0), "no window, no start")
 }
 
@@ -37,7 +38,7 @@ func TestDedupStatesKeepTheOrderOfTheQueries(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"dedupWindowSeconds": 60}`, false)
-	first, second := b.queued(segment("q", "a", 1)).PartitionID, b.queued(segment("q", "b", 1, 2)).PartitionID
+	first, second := b.Queued(segment("q", "a", 1)).PartitionID, b.Queued(segment("q", "b", 1, 2)).PartitionID
 	tenant := store.DefaultTenant()
 	states, err := b.store.DedupStates(t.Context(), []store.DedupQuery{
 		{Tenant: tenant, Queue: "q", Partition: "b"},
@@ -57,8 +58,8 @@ func TestDedupStatesKeepTheOrderOfTheQueries(t *testing.T) {
 func TestDedupStatesIncludeFewMissingRows(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	first, second := b.queued(segment("q", "a", 1)).PartitionID, b.queued(segment("q", "b", 2, 3)).PartitionID
-	b.queued(segment("q", "a", 4, 5))
+	first, second := b.Queued(segment("q", "a", 1)).PartitionID, b.Queued(segment("q", "b", 2, 3)).PartitionID
+	b.Queued(segment("q", "a", 4, 5))
 	tenant := store.DefaultTenant()
 	states, err := b.store.DedupStates(t.Context(), []store.DedupQuery{
 		{Tenant: tenant, Queue: "q", Partition: "b", Known: uuid.New(), Window: 3600, Verified: 1},
@@ -81,23 +82,23 @@ func TestPartitionLookupReturnsWindowStart(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"dedupWindowSeconds": 60}`, false)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	for id := range uint64(20) {
-		b.queued(segment("q", "p", 100+3*id, 101+3*id, 102+3*id)) // 1 to 60
+		b.Queued(segment("q", "p", 100+3*id, 101+3*id, 102+3*id)) // 1 to 60
 	}
 	age := func(below int64, age time.Duration) {
-		b.exec(`UPDATE queen.log_txns SET created_at = clock_timestamp() - make_interval(secs => $3) WHERE partition_id = $1 AND base_offset < $2`,
+		b.Exec(`UPDATE queen.log_txns SET created_at = clock_timestamp() - make_interval(secs => $3) WHERE partition_id = $1 AND base_offset < $2`,
 			pid, below, age.Seconds())
-		b.exec(`UPDATE queen.log_partitions SET oldest_txn_at = (SELECT min(created_at) FROM queen.log_txns WHERE partition_id = $1) WHERE id = $1`, pid)
+		b.Exec(`UPDATE queen.log_partitions SET oldest_txn_at = (SELECT min(created_at) FROM queen.log_txns WHERE partition_id = $1) WHERE id = $1`, pid)
 	}
 	require.Equal(t, store.LaneState{Window: 60, PartitionID: pid, Last: 60, Start: 0}, b.partitionState("q", "p", uuid.Nil, 0))
 	age(22, 100*time.Second)
 	require.EqualValues(t, 22, b.partitionState("q", "p", uuid.Nil, 0).Start)
 	age(5, 200*time.Second)
 	require.EqualValues(t, 22, b.partitionState("q", "p", uuid.Nil, 0).Start)
-	b.exec(`DELETE FROM queen.log_txns WHERE partition_id = $1 AND base_offset < 10`, pid)
+	b.Exec(`DELETE FROM queen.log_txns WHERE partition_id = $1 AND base_offset < 10`, pid)
 	require.EqualValues(t, 22, b.partitionState("q", "p", uuid.Nil, 0).Start, "with rows purged in front of it")
-	b.exec(`UPDATE queen.log_partitions SET txns_start = 31 WHERE id = $1`, pid)
+	b.Exec(`UPDATE queen.log_partitions SET txns_start = 31 WHERE id = $1`, pid)
 	require.EqualValues(t, 31, b.partitionState("q", "p", uuid.Nil, 0).Start, "not below the purge watermark")
 	age(61, 100*time.Second)
 	require.EqualValues(t, 61, b.partitionState("q", "p", uuid.Nil, 0).Start, "an empty window begins behind the last offset")
@@ -116,11 +117,11 @@ func TestSidecarPagesAreAscendingAndComplete(t *testing.T) {
 	var want []byte
 	var last store.PushVerdict
 	for n := range 12 {
-		s := fresh("q", "p", 1+n%4)
-		last = b.queued(s)
+		s := sqltest.Fresh("q", "p", 1+n%4)
+		last = b.Queued(s)
 		pid, want = last.PartitionID, append(want, s.Hashes...)
 	}
-	b.queued(fresh("q", "other", 3))
+	b.Queued(sqltest.Fresh("q", "other", 3))
 	var got []byte
 	var bases []int64
 	after, pages := int64(-1), 0
@@ -158,7 +159,7 @@ func TestSidecarPageSkipsAHole(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := uuid.New()
-	b.exec(`INSERT INTO queen.log_txns SELECT $1, g, g, now(), $2 FROM unnest('{3,1000000,1000001}'::BIGINT[]) AS g`, pid, hash(1))
+	b.Exec(`INSERT INTO queen.log_txns SELECT $1, g, g, now(), $2 FROM unnest('{3,1000000,1000001}'::BIGINT[]) AS g`, pid, hash(1))
 	for _, step := range []struct {
 		after int64
 		want  []int64
@@ -172,7 +173,7 @@ func TestSidecarPageSkipsAHole(t *testing.T) {
 func TestDedupReadsTakeNoLock(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	require.NoError(t, b.db.Do(t.Context(), "hold", func(ctx context.Context, conn *pgx.Conn) error {
 		tx, err := conn.Begin(ctx)
 		if err != nil {
@@ -200,7 +201,7 @@ func TestDedupReadsTakeNoLock(t *testing.T) {
 func TestDedupReadsNeverScanTheSidecar(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	plans := plansOf(t, b, func(ctx context.Context, conn *pgx.Conn) error {
 		for _, call := range []string{
 			`SELECT * FROM queen.log_dedup_states_v1('{00000000-0000-0000-0000-000000000001}', '{q}', '{p}', 5, '{NULL}', '{NULL}')`,

@@ -36,13 +36,13 @@ func TestSpoolsHolding(t *testing.T) {
 	report(spool.Content{ID: uuid.New(), Broker: "stopped empty", Stopped: true})
 	report(spool.Content{ID: uuid.New(), Broker: "stopped with others", Stopped: true, Messages: counts{stays: 1}})
 	report(spool.Content{ID: uuid.New(), Broker: "stopped", Stopped: true, Messages: counts{moves: 2, stays: 1}})
-	f.one([]any{&since}, `SELECT now()`)
+	f.One([]any{&since}, `SELECT now()`)
 	report(spool.Content{ID: folder, Broker: "confirms", Suspensions: version, First: true, Messages: counts{stays: 1}})
 	report(spool.Content{ID: folder, Broker: "on a copy", Suspensions: version, Messages: counts{moves: 3}})
 	report(spool.Content{ID: uuid.New(), Broker: "outdated"})
 	report(spool.Content{ID: uuid.New(), Broker: "no key", Suspensions: version, Messages: counts{uuid.Nil: 4}})
 	require.Equal(t, map[string]int64{"killed": 0, "stopped": 2, "on a copy": 3, "outdated": 0, "no key": 4}, holding())
 
-	f.exec(`INSERT INTO queen.system_state (key, value) VALUES ('cluster_id', to_jsonb(gen_random_uuid()))`)
+	f.Exec(`INSERT INTO queen.system_state (key, value) VALUES ('cluster_id', to_jsonb(gen_random_uuid()))`)
 	require.Empty(t, holding(), "a new cell ignores the copied reports")
 }

@@ -62,7 +62,7 @@ func TestDrainStoresAllOrNothingWithItsPosition(t *testing.T) {
 		days int
 		want int64
 	}{{29, 20}, {31, 0}} {
-		b.exec(`UPDATE queen.spool_files SET finished_at = now() - make_interval(days => $1) WHERE finished_at IS NOT NULL`, c.days)
+		b.Exec(`UPDATE queen.spool_files SET finished_at = now() - make_interval(days => $1) WHERE finished_at IS NOT NULL`, c.days)
 		require.NoError(t, b.store.PurgeSpool(ctx))
 		require.Equal(t, c.want, position())
 	}

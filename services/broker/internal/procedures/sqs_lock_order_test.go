@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/sqs"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // brokenOpenMessages lists the violations of invariant open-messages.
@@ -45,10 +46,10 @@ const brokenOpenMessages = `
 func TestTheLockOrderHoldsForSQS(t *testing.T) {
 	t.Parallel()
 	s, tenant := &swarm{bench: setup(t)}, store.DefaultTenant()
-	s.exec(randomPauses)
+	s.Exec(randomPauses)
 	// Their short lock timeout would hide a deadlock.
-	s.exec(`ALTER FUNCTION queen.sqs_send_v1 RESET lock_timeout; ALTER FUNCTION queen.sqs_delete_v1 RESET lock_timeout; ALTER FUNCTION queen.sqs_change_v1 RESET lock_timeout`)
-	s.exec(`ALTER FUNCTION queen.sqs_expire_step_v1 RESET lock_timeout;
+	s.Exec(`ALTER FUNCTION queen.sqs_send_v1 RESET lock_timeout; ALTER FUNCTION queen.sqs_delete_v1 RESET lock_timeout; ALTER FUNCTION queen.sqs_change_v1 RESET lock_timeout`)
+	s.Exec(`ALTER FUNCTION queen.sqs_expire_step_v1 RESET lock_timeout;
 		CREATE OR REPLACE FUNCTION queen.sqs_own_cutoff_v1(p_queue_id UUID) RETURNS TIMESTAMPTZ LANGUAGE sql STABLE AS 'SELECT now()'`)
 	others := map[string]func(context.Context) error{
 		"purge": s.purge, "retention": s.retention, "transaction": s.transaction, "delete queue": s.kinds()["delete queue"],
@@ -84,7 +85,7 @@ func TestTheLockOrderHoldsForSQS(t *testing.T) {
 		}
 		require.NoError(t, all.Wait())
 		var broken []string
-		s.one([]any{&broken}, brokenOpenMessages)
+		s.One([]any{&broken}, brokenOpenMessages)
 		require.Empty(t, broken, pair)
 	}
 	require.Positive(t, s.claimed.Load())
@@ -93,7 +94,7 @@ func TestTheLockOrderHoldsForSQS(t *testing.T) {
 func TestASendToAGroupWaitsForItsQueueWithoutALockOnItsPartition(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`ALTER FUNCTION queen.sqs_send_v1 RESET lock_timeout`)
+	b.Exec(`ALTER FUNCTION queen.sqs_send_v1 RESET lock_timeout`)
 	q := b.sqsQueue("q", false, sqs.Rules{})
 	b.sendRows(q, "group", 1, 0)
 
@@ -104,7 +105,7 @@ func TestASendToAGroupWaitsForItsQueueWithoutALockOnItsPartition(t *testing.T) {
 		return err
 	})
 	b.waiting(1)
-	free := b.count(`SELECT count(*) FROM (SELECT FROM queen.log_partitions WHERE name = 'group' FOR UPDATE SKIP LOCKED) AS p`)
+	free := b.Count(`SELECT count(*) FROM (SELECT FROM queen.log_partitions WHERE name = 'group' FOR UPDATE SKIP LOCKED) AS p`)
 	release()
 	require.NoError(t, send.Wait())
 	require.EqualValues(t, 1, free)
@@ -119,11 +120,11 @@ func TestTheLockOrderHoldsForAPushAndADeleteInTwoGroups(t *testing.T) {
 		q := b.sqsQueue("q", true, sqs.Rules{})
 		var handles []sqs.Handle
 		for _, group := range order {
-			b.queued(fresh("q", group, 1))
+			b.Queued(sqltest.Fresh("q", group, 1))
 			handles = append(handles, sqsHandles(b.receiveSQS(q, sqs.Claim{Count: 1, Seconds: 600}).Messages[0]...)...)
 		}
 		slices.Reverse(handles)
-		b.exec(`ALTER FUNCTION queen.sqs_send_v1 RESET lock_timeout; ALTER FUNCTION queen.sqs_delete_v1 RESET lock_timeout;
+		b.Exec(`ALTER FUNCTION queen.sqs_send_v1 RESET lock_timeout; ALTER FUNCTION queen.sqs_delete_v1 RESET lock_timeout;
 			CREATE FUNCTION queen.pause() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(7); RETURN NEW; END';
 			CREATE TRIGGER pause BEFORE INSERT ON queen.sqs_messages FOR EACH ROW EXECUTE FUNCTION queen.pause()`)
 

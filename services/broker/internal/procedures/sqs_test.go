@@ -14,6 +14,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/features/sqs"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // createSQS creates or adopts an SQS queue. The result is nil if another call has deleted it.
@@ -75,9 +76,9 @@ func TestSQSReceivesInOneClaimShareASegmentButNotAGroup(t *testing.T) {
 	for fifo, want := range map[bool]string{false: "[[a0 a1] [a2 b0] [b1]]", true: "[[a0 a1] [b0 b1] []]"} {
 		b := setup(t)
 		q := b.sqsQueue("q", fifo, sqs.Rules{})
-		b.queued(fresh("q", "a", 3))
-		b.queued(fresh("q", "b", 1))
-		b.queued(fresh("q", "b", 1))
+		b.Queued(sqltest.Fresh("q", "a", 3))
+		b.Queued(sqltest.Fresh("q", "b", 1))
+		b.Queued(sqltest.Fresh("q", "b", 1))
 		two := sqs.Claim{Count: 2, Seconds: 600}
 		require.Equal(t, want, sqsAddresses(b.receiveSQS(q, two, two, two)))
 	}
@@ -87,10 +88,10 @@ func TestSQSPushBehindADeletedMessageWaitsForAnEarlierOne(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	q, ten := b.sqsQueue("q", true, sqs.Rules{}), sqs.Claim{Count: 10, Seconds: 600}
-	b.queued(fresh("q", "a", 2))
+	b.Queued(sqltest.Fresh("q", "a", 2))
 	held := sqsHandles(b.receiveSQS(q, ten).Messages[0]...)
 	require.NoError(t, failure(b.store.SQSDelete(t.Context(), q, held[1:])))
-	b.queued(fresh("q", "a", 1))
+	b.Queued(sqltest.Fresh("q", "a", 1))
 
 	got := b.receiveSQS(q, ten)
 	require.Empty(t, got.Messages[0])
@@ -106,10 +107,10 @@ func TestSQSMoveThatWasInterruptedHappensOnce(t *testing.T) {
 	b := setup(t)
 	dead := b.sqsQueue("dead", false, sqs.Rules{})
 	q, one := b.sqsQueue("q", false, sqs.Rules{DeadLetterQueue: "dead", MaxReceives: 1}), sqs.Claim{Count: 1}
-	b.queued(fresh("q", "a", 1))
+	b.Queued(sqltest.Fresh("q", "a", 1))
 	require.Len(t, b.receiveSQS(q, one).Messages[0], 1)
 	slow := b.receiveSQS(q, one).ToMove
-	b.exec(`UPDATE queen.sqs_messages SET visible_at = now()`)
+	b.Exec(`UPDATE queen.sqs_messages SET visible_at = now()`)
 	next := b.receiveSQS(q, one).ToMove
 
 	for i, hidden := range [][]sqs.ClaimedMessage{next, slow} {
@@ -117,7 +118,7 @@ func TestSQSMoveThatWasInterruptedHappensOnce(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, i == 0, changed == nil, i)
 	}
-	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.sqs_messages`))
+	require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.sqs_messages`))
 	require.EqualValues(t, 2, b.receiveSQS(dead, one).Messages[0][0].ReceiveCount)
 }
 
@@ -126,14 +127,14 @@ func TestSQSDeduplicationLastsFiveMinutes(t *testing.T) {
 	b := setup(t)
 	q, key := b.sqsQueue("q", true, sqs.Rules{}), uuid.New()
 	storesAfter := func(age string) bool {
-		b.exec(`UPDATE queen.sqs_dedup SET sent_at = now() - $1::INTERVAL`, age)
+		b.Exec(`UPDATE queen.sqs_dedup SET sent_at = now() - $1::INTERVAL`, age)
 		_, stored, err := b.store.SQSSend(t.Context(), q, sqs.SendCall{Segments: sqsSegments(1, "a"), Keys: []uuid.UUID{key}, IDs: []uuid.UUID{uuid.New()}})
 		require.NoError(t, err)
 		return stored
 	}
 	require.Equal(t, []bool{true, false, true, true}, []bool{storesAfter("0"), storesAfter("270 s"), storesAfter("301 s"), storesAfter("-1 day")})
 	for want, age := range []string{"270 s", "301 s"} {
-		b.exec(`UPDATE queen.sqs_dedup SET sent_at = now() - $1::INTERVAL`, age)
+		b.Exec(`UPDATE queen.sqs_dedup SET sent_at = now() - $1::INTERVAL`, age)
 		deleted, err := b.store.SQSExpireDedup(t.Context(), 10)
 		require.NoError(t, err)
 		require.Equal(t, want, deleted)
@@ -144,7 +145,7 @@ func TestSQSTimeoutsStartAgainAfterTheClockWasSetBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	q, one := b.sqsQueue("q", false, sqs.Rules{}), sqs.Claim{Count: 1, Seconds: 600}
-	b.queued(fresh("q", "a", 2))
+	b.Queued(sqltest.Fresh("q", "a", 2))
 	b.receiveSQS(q, one)
 	b.dateAhead("1 day", "sqs_messages", "stored_at", "changed_at", "visible_at", "received_at")
 
@@ -176,16 +177,16 @@ func TestSQSPlansReadFewRowsOfALargeQueue(t *testing.T) {
 		b.sqsQueue("standard", false, sqs.Rules{})
 		b.sqsQueue("fifo", true, sqs.Rules{})
 		run := func(ctx context.Context, conn *pgx.Conn) error { return failure(conn.Exec(ctx, cycle)) }
-		if b.exec(cycle); analyze == "before" {
-			b.exec(`ANALYZE`)
+		if b.Exec(cycle); analyze == "before" {
+			b.Exec(`ANALYZE`)
 		}
 		plans := plansOf(t, b, run, func(ctx context.Context, conn *pgx.Conn) error {
 			var backlog []store.PushSegment
 			for i := range 300 {
-				backlog = append(backlog, fresh("standard", strconv.Itoa(i), 1), fresh("fifo", strconv.Itoa(i), 1))
+				backlog = append(backlog, sqltest.Fresh("standard", strconv.Itoa(i), 1), sqltest.Fresh("fifo", strconv.Itoa(i), 1))
 			}
-			if b.push(backlog...); analyze == "after" {
-				b.exec(`ANALYZE`)
+			if b.Push(backlog...); analyze == "after" {
+				b.Exec(`ANALYZE`)
 			}
 			return run(ctx, conn)
 		})
@@ -200,12 +201,12 @@ func TestSQSClockRepairReadsHiddenMessagesOnce(t *testing.T) {
 	b := setup(t)
 	b.sqsQueue("q", false, sqs.Rules{})
 	for i := range 16 {
-		b.queued(fresh("q", strconv.Itoa(i), 1))
+		b.Queued(sqltest.Fresh("q", strconv.Itoa(i), 1))
 	}
-	b.exec(`INSERT INTO queen.sqs_messages (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at)
+	b.Exec(`INSERT INTO queen.sqs_messages (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at)
 		SELECT queue_id, partition_id, n, n, now(), now(), now() + INTERVAL '1 hour' FROM queen.sqs_messages, generate_series(1, 1000) AS n`)
 	for range 2 { // without and with statistics
-		b.exec(`DO $$
+		b.Exec(`DO $$
 			DECLARE
 				count TEXT := 'SELECT sum(pg_stat_get_xact_tuples_returned(indexrelid)) FROM pg_index WHERE indrelid = ''queen.sqs_messages''::regclass';
 				before BIGINT;
@@ -216,7 +217,7 @@ func TestSQSClockRepairReadsHiddenMessagesOnce(t *testing.T) {
 				EXECUTE count INTO after;
 				ASSERT after - before BETWEEN 16000 AND 17000, format('%s index entries were read', after - before);
 			END $$`)
-		b.exec(`ANALYZE`)
+		b.Exec(`ANALYZE`)
 	}
 }
 
@@ -226,7 +227,7 @@ func TestSQSLateDeleteOfAMessageThatIsBeingMovedTellsTheTruth(t *testing.T) {
 		b := setup(t)
 		dead := b.sqsQueue("dead", fifo, sqs.Rules{})
 		q, one := b.sqsQueue("q", fifo, sqs.Rules{DeadLetterQueue: "dead", MaxReceives: 1}), sqs.Claim{Count: 1}
-		b.queued(fresh("q", "a", 1))
+		b.Queued(sqltest.Fresh("q", "a", 1))
 		received, hidden := b.receiveSQS(q, one).Messages[0], b.receiveSQS(q, one).ToMove
 
 		applied, err := b.store.SQSDelete(t.Context(), q, sqsHandles(received...))

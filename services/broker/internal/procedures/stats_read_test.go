@@ -18,14 +18,14 @@ func (b *bench) queueID(queue string) string {
 
 func (b *bench) queueIDOf(tenant uuid.UUID, queue string) (id string) {
 	b.t.Helper()
-	b.one([]any{&id}, `SELECT id::text FROM queen.queues WHERE name = $1 AND tenant_id = $2`, queue, tenant)
+	b.One([]any{&id}, `SELECT id::text FROM queen.queues WHERE name = $1 AND tenant_id = $2`, queue, tenant)
 	return id
 }
 
 // refresh recomputes the statistics.
 func (b *bench) refresh() {
 	b.t.Helper()
-	b.exec(`SELECT queen.log_refresh_all_stats_v1()`)
+	b.Exec(`SELECT queen.log_refresh_all_stats_v1()`)
 }
 
 func TestReadersShowRefreshedStatistics(t *testing.T) {
@@ -52,13 +52,13 @@ func TestReadersShowRefreshedStatistics(t *testing.T) {
 	}
 	require.Equal(t, -1.0, read(b.statsOverview(t.Context(), store.DefaultTenant()))["statsAge"], "never reconciled")
 
-	b.shared().InsertStatsFixture("n.t")
+	b.InsertStatsFixture("n.t")
 	b.configure("m", `{"namespace": "n", "task": "u"}`, false)
 	zero := map[string]any{"total": 0.0, "pending": 0.0, "processing": 0.0, "completed": 0.0, "deadLetter": 0.0}
 	_, first := list(reports.StatusFilter{})
 	require.Equal(t, zero, first["messages"], "zeros before the first refresh")
 	b.refresh()
-	b.exec(`UPDATE queen.stats SET retained_bytes = 77 WHERE stat_type = 'queue' AND task = 't'`)
+	b.Exec(`UPDATE queen.stats SET retained_bytes = 77 WHERE stat_type = 'queue' AND task = 't'`)
 
 	names, first := list(reports.StatusFilter{})
 	require.Equal(t, []string{"m", "n.t"}, names)

@@ -25,7 +25,7 @@ func TestStatusCountsTheStoredDeadLetters(t *testing.T) {
 		"total": 0.0, "queues": 0.0, "totalMessages": 0.0, "currentMessages": 0.0, "affectedPartitions": 0.0, "topErrors": []any{}, "sampled": false,
 	}, b.deadLetterSummary())
 
-	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", error)
+	b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", error)
 		SELECT md5((n % 3)::text)::uuid, 'g', n, e FROM unnest(ARRAY['f', 'f', 'f', NULL, '', 'd', 'c', 'b', 'a']) WITH ORDINALITY AS u (e, n)`)
 	require.Equal(t, document{
 		"total": 0.0, "queues": 0.0, "totalMessages": 9.0, "currentMessages": 9.0, "affectedPartitions": 3.0, "sampled": false,
@@ -34,7 +34,7 @@ func TestStatusCountsTheStoredDeadLetters(t *testing.T) {
 
 	_, err := b.store.FlushMetrics(t.Context(), &store.MetricsFlush{Worker: store.WorkerMetrics{DeadLetters: 9}})
 	require.NoError(t, err)
-	b.exec(`DELETE FROM queen.log_dlq WHERE error = 'f'`)
+	b.Exec(`DELETE FROM queen.log_dlq WHERE error = 'f'`)
 	d := b.deadLetterSummary()
 	require.Equal(t, []any{9.0, 6.0}, []any{d["totalMessages"], d["currentMessages"]}, "the total outlives a deletion")
 }
@@ -48,11 +48,11 @@ func TestStatusReadsTenThousandDeadLettersAtMost(t *testing.T) {
 		d := b.deadLetterSummary()
 		return []any{d["currentMessages"], d["affectedPartitions"], d["sampled"], d["topErrors"]}
 	}
-	b.exec(add, "old", 10000)
+	b.Exec(add, "old", 10000)
 	require.Equal(t, []any{10000.0, 10000.0, false, []any{errorCount("old", 10000)}}, summary())
-	b.exec(add, "new", 1)
+	b.Exec(add, "new", 1)
 	require.Equal(t, []any{10001.0, 10000.0, true, []any{errorCount("old", 9999), errorCount("new", 1)}}, summary())
-	b.exec(`INSERT INTO queen.stats (stat_type, stat_key, dead_letter_messages) VALUES ('queue', 'q', 1000000)`)
+	b.Exec(`INSERT INTO queen.stats (stat_type, stat_key, dead_letter_messages) VALUES ('queue', 'q', 1000000)`)
 	require.Equal(t, 1000000.0, b.deadLetterSummary()["currentMessages"], "the refreshed count is used")
 }
 
@@ -65,8 +65,8 @@ func TestStatusReadsEightMiBOfErrorsAtMost(t *testing.T) {
 		d := b.deadLetterSummary()
 		return []any{d["currentMessages"], d["sampled"], d["topErrors"].([]any)[0].(document)["count"]}
 	}
-	b.exec(add, 2048)
+	b.Exec(add, 2048)
 	require.Equal(t, []any{2048.0, false, 2048.0}, summary())
-	b.exec(add, 1)
+	b.Exec(add, 1)
 	require.Equal(t, []any{2049.0, true, 2048.0}, summary())
 }

@@ -74,30 +74,30 @@ func TestStreamResetAndCleanupRespectARunningCycle(t *testing.T) {
 	q, err := b.store.RegisterStreamQuery(t.Context(), sqlcall.WholeTenant(tenant), streamQuery("x", "1"))
 	require.NoError(t, err)
 	var partition uuid.UUID
-	b.exec(`SELECT queen.log_provision_v1(ARRAY[$1::uuid], '{q}', '{p}')`, tenant)
-	b.one([]any{&partition}, `SELECT id FROM queen.log_partitions`)
+	b.Exec(`SELECT queen.log_provision_v1(ARRAY[$1::uuid], '{q}', '{p}')`, tenant)
+	b.One([]any{&partition}, `SELECT id FROM queen.log_partitions`)
 	const cleanup = `SELECT (queen.log_partition_cleanup_step_v1(now() + interval '1 day') ->> 'deleted')::int`
 
 	b.duringCycle(t, q.QueryID, partition, func(commit func()) {
-		require.Zero(t, b.count(cleanup), "the partition is about to have state")
+		require.Zero(t, b.Count(cleanup), "the partition is about to have state")
 		var reset errgroup.Group
 		reset.Go(func() error {
 			return failure(b.store.RegisterStreamQuery(t.Context(), sqlcall.WholeTenant(tenant), streamQuery("x", "2")))
 		})
 		require.Eventually(t, func() bool {
-			return b.count(`SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'`) == 1
+			return b.Count(`SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'`) == 1
 		}, 8*time.Second, 5*time.Millisecond)
 		commit()
 		require.NoError(t, reset.Wait())
 	})
-	require.Zero(t, b.count(`SELECT count(*) FROM queen_streams.state`))
-	require.EqualValues(t, 1, b.count(cleanup))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen_streams.state`))
+	require.EqualValues(t, 1, b.Count(cleanup))
 }
 
 func TestConcurrentStreamRegistrationsKeepTheCapAndCreateOnce(t *testing.T) {
 	t.Parallel()
 	b, tenant := setup(t), uuid.New()
-	b.exec(`INSERT INTO queen_streams.quota (tenant_id, max_queries) VALUES ($1, 2)`, tenant)
+	b.Exec(`INSERT INTO queen_streams.quota (tenant_id, max_queries) VALUES ($1, 2)`, tenant)
 	results := make([]streams.Registered, 12)
 	var all errgroup.Group
 	for i := range results {
@@ -118,7 +118,7 @@ func TestConcurrentStreamRegistrationsKeepTheCapAndCreateOnce(t *testing.T) {
 func TestStreamCyclesKeepTheLockOrder(t *testing.T) {
 	t.Parallel()
 	s := &swarm{bench: setup(t)}
-	s.exec(randomPauses)
+	s.Exec(randomPauses)
 	kinds := s.kinds()
 	var all errgroup.Group
 	for range 8 {
@@ -145,13 +145,13 @@ func TestStreamKeyLookupsDoNotScanThePartition(t *testing.T) {
 	const entriesRead = `SELECT sum(pg_stat_get_xact_tuples_returned(indexrelid))::bigint FROM pg_index WHERE indrelid = 'queen_streams.state'::regclass`
 
 	for _, analyzed := range []bool{false, true} {
-		b.exec(`TRUNCATE queen_streams.state`)
-		b.exec(`INSERT INTO queen_streams.state (query_id, partition_id, key, value)
+		b.Exec(`TRUNCATE queen_streams.state`)
+		b.Exec(`INSERT INTO queen_streams.state (query_id, partition_id, key, value)
 			SELECT $1, gen_random_uuid(), repeat('k', 300), '1' FROM generate_series(1, 2000)`, q.QueryID)
 		if analyzed {
-			b.exec(`ANALYZE queen_streams.state`)
+			b.Exec(`ANALYZE queen_streams.state`)
 		}
-		b.exec(`INSERT INTO queen_streams.state (query_id, partition_id, key, value) SELECT $1, $2, i, '1' FROM generate_series(1, 500) AS i`,
+		b.Exec(`INSERT INTO queen_streams.state (query_id, partition_id, key, value) SELECT $1, $2, i, '1' FROM generate_series(1, 500) AS i`,
 			q.QueryID, partition)
 		require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 			return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {

@@ -19,7 +19,7 @@ func (b *bench) described(tenant uuid.UUID) map[string]any {
 }
 
 func (b *bench) addKeys(tenant uuid.UUID, n int) {
-	b.exec(`INSERT INTO queen.kv (tenant_id, namespace, key, value, version) SELECT $1, 'n', gen_random_uuid(), '1', 1 FROM generate_series(1, $2::INT)`, tenant, n)
+	b.Exec(`INSERT INTO queen.kv (tenant_id, namespace, key, value, version) SELECT $1, 'n', gen_random_uuid(), '1', 1 FROM generate_series(1, $2::INT)`, tenant, n)
 }
 
 // listTenants follows the pages to the end.
@@ -45,10 +45,10 @@ func TestATenantWithOneRowOfAnyKindIsListed(t *testing.T) {
 	t.Parallel()
 	b, former := setup(t), uuid.New()
 	want := []string{store.DefaultTenant().String(), former.String()}
-	b.exec(`INSERT INTO queen.queues (tenant_id, former_tenant_id, name) VALUES (queen.deleted_tenant_v1(), $1, 'q')`, former)
+	b.Exec(`INSERT INTO queen.queues (tenant_id, former_tenant_id, name) VALUES (queen.deleted_tenant_v1(), $1, 'q')`, former)
 	for table, insert := range tenantInserts {
 		want = append(want, uuid.NewString())
-		b.exec(`INSERT INTO `+table+` `+insert, want[len(want)-1])
+		b.Exec(`INSERT INTO `+table+` `+insert, want[len(want)-1])
 	}
 	slices.Sort(want)
 	for _, state := range []string{"", "active"} {
@@ -65,7 +65,7 @@ func TestAPageOfActiveTenantsEndsAmongManySuspendedOnes(t *testing.T) {
 	b := setup(t)
 	b.addKeys(uuid.Max, 1)
 	for i, more := range []int{9990, 10} {
-		b.exec(`INSERT INTO queen.suspended_tenants (tenant_id) SELECT gen_random_uuid() FROM generate_series(1, $1::INT)`, more)
+		b.Exec(`INSERT INTO queen.suspended_tenants (tenant_id) SELECT gen_random_uuid() FROM generate_series(1, $1::INT)`, more)
 		ids, pages := b.listTenants(tenants.TenantFilter{Limit: 100, State: "active"})
 		require.Equal(t, []string{store.DefaultTenant().String(), uuid.Max.String()}, ids)
 		require.Equal(t, i+1, pages)
@@ -75,7 +75,7 @@ func TestAPageOfActiveTenantsEndsAmongManySuspendedOnes(t *testing.T) {
 func TestTheKeysOfALargeTenantComeFromTheLastMeasurement(t *testing.T) {
 	t.Parallel()
 	b, tenant := setup(t), uuid.New()
-	b.exec(`INSERT INTO queen.kv_usage (tenant_id, computed_at, kv_rows, kv_bytes) VALUES ($1, now(), 5000, 70)`, tenant)
+	b.Exec(`INSERT INTO queen.kv_usage (tenant_id, computed_at, kv_rows, kv_bytes) VALUES ($1, now(), 5000, 70)`, tenant)
 	b.addKeys(tenant, 999)
 	require.EqualValues(t, 999, b.described(tenant)["keys"])
 	b.addKeys(tenant, 1)
@@ -86,17 +86,17 @@ func TestTheKeysOfALargeTenantComeFromTheLastMeasurement(t *testing.T) {
 func TestTheSizeOfATenantIsEstimatedUntilItIsMeasured(t *testing.T) {
 	t.Parallel()
 	b, tenant := setup(t), uuid.New()
-	b.exec(`INSERT INTO queen.queues (tenant_id, name) VALUES ($1, 'q')`, tenant)
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, 'p' FROM queen.queues WHERE tenant_id = $1`, tenant)
+	b.Exec(`INSERT INTO queen.queues (tenant_id, name) VALUES ($1, 'q')`, tenant)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, 'p' FROM queen.queues WHERE tenant_id = $1`, tenant)
 	const add = `INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
 		SELECT p.id, 2 * n, 2 * n + 1, now(), '0123456789' FROM queen.log_partitions AS p, generate_series($1::INT, $2::INT) AS n`
-	b.exec(add, 1, 999)
+	b.Exec(add, 1, 999)
 	require.EqualValues(t, 9990, b.described(tenant)["bytes"])
 	require.EqualValues(t, 0, b.described(uuid.New())["bytes"])
-	b.exec(add, 1000, 1500)
+	b.Exec(add, 1000, 1500)
 	require.EqualValues(t, 10_000, b.described(tenant)["bytes"], "only 1,000 segments are read")
-	b.exec(`INSERT INTO queen.tenant_stats VALUES ($1, 1, 1, 3000, 0, 0, 0, 0)`, tenant)
+	b.Exec(`INSERT INTO queen.tenant_stats VALUES ($1, 1, 1, 3000, 0, 0, 0, 0)`, tenant)
 	require.EqualValues(t, 15_000, b.described(tenant)["bytes"])
-	b.exec(`UPDATE queen.tenant_stats SET retained_bytes = 7`)
+	b.Exec(`UPDATE queen.tenant_stats SET retained_bytes = 7`)
 	require.EqualValues(t, 7, b.described(tenant)["bytes"])
 }

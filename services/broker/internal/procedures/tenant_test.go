@@ -96,7 +96,7 @@ func TestOneSegmentWithoutATenantFailsItsBundle(t *testing.T) {
 	zero.Tenant = uuid.Nil
 	_, err := b.store.PushBundle(t.Context(), []store.PushSegment{segment("q", "p", 2), zero}, store.WaitForLocks)
 	require.ErrorIs(t, err, sqlcall.ErrNoTenant)
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.queues`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.queues`))
 }
 
 // tenantPartition creates the partition q/p of a tenant.
@@ -104,7 +104,7 @@ func (b *bench) tenantPartition(tenant uuid.UUID) uuid.UUID {
 	b.t.Helper()
 	s := segment("q", "p", 1)
 	s.Tenant = tenant
-	return b.queued(s).PartitionID
+	return b.Queued(s).PartitionID
 }
 
 func TestOwnership(t *testing.T) {

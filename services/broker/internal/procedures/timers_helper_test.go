@@ -48,7 +48,7 @@ func statusesOf(elements []element) []any {
 // timerDump returns the contents of the table.
 func (b *bench) timerDump() (text string) {
 	b.t.Helper()
-	b.one([]any{&text}, `SELECT COALESCE(jsonb_agg(to_jsonb(t) ORDER BY tenant_id, queue, timer_key), '[]')::text FROM queen.log_timers t`)
+	b.One([]any{&text}, `SELECT COALESCE(jsonb_agg(to_jsonb(t) ORDER BY tenant_id, queue, timer_key), '[]')::text FROM queen.log_timers t`)
 	return text
 }
 

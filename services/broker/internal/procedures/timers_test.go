@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // This covers every validation rule, with both sides of each limit. An empty text means that the
@@ -77,7 +78,7 @@ func TestTimerOperationsAreValidated(t *testing.T) {
 		cases = append(cases, struct{ name, op, text string }{name, op(`"` + name + `":null`), "is not an input"})
 	}
 	for _, c := range cases {
-		b.exec(`DELETE FROM queen.log_timers`)
+		b.Exec(`DELETE FROM queen.log_timers`)
 		_, err := b.store.TimersApply(t.Context(), store.DefaultTenant(), "", list([]string{cancel("other"), c.op}))
 		if c.text == "" {
 			require.NoError(t, err, c.name)
@@ -86,7 +87,7 @@ func TestTimerOperationsAreValidated(t *testing.T) {
 		var rejected *timers.RequestError
 		require.ErrorAs(t, err, &rejected, c.name)
 		require.Contains(t, rejected.Text, c.text, c.name)
-		require.Equal(t, "22023", sqlState(t, err), c.name)
+		require.Equal(t, "22023", sqltest.SQLState(t, err), c.name)
 		require.Equal(t, sqlcall.Permanent, sqlcall.Classify(err), c.name)
 		if c.text != "base64" {
 			require.True(t, strings.HasPrefix(rejected.Text, "QTIMER operation 1"), c.name)
@@ -109,7 +110,7 @@ func TestTimerOperationsAreValidated(t *testing.T) {
 	}
 	require.Equal(t, []any{"absent", "absent"}, statusesOf(b.timers(
 		`{"op":"cancel","queue":"ab","timerKey":"c"}`, `{"op":"cancel","queue":"a","timerKey":"bc"}`)), "names that join to the same")
-	require.ErrorContains(t, b.try(`SELECT queen.log_timers_apply_v1('[]', NULL)`), "QTIMER a tenant is needed")
+	require.ErrorContains(t, b.Try(`SELECT queen.log_timers_apply_v1('[]', NULL)`), "QTIMER a tenant is needed")
 	require.Empty(t, b.timers())
 }
 
@@ -122,7 +123,7 @@ func TestTimersScheduleAndCancel(t *testing.T) {
 	require.Regexp(t, `^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z$`, got[0]["deliverAt"])
 	require.NoError(t, uuid.Validate(got[1]["messageId"].(string)))
 	var right bool
-	b.one([]any{&right}, `SELECT deliver_at = created_at + INTERVAL '1 minute' AND queen.iso_us_v1(deliver_at) = $1 AND visible_at = deliver_at
+	b.One([]any{&right}, `SELECT deliver_at = created_at + INTERVAL '1 minute' AND queen.iso_us_v1(deliver_at) = $1 AND visible_at = deliver_at
 		AND shard = hashtextextended('k', 0) & 63 AND producer_sub IS NULL FROM queen.log_timers WHERE timer_key = 'k'`, got[0]["deliverAt"])
 	require.True(t, right)
 	peeked := b.peek("k")
@@ -132,7 +133,7 @@ func TestTimersScheduleAndCancel(t *testing.T) {
 		"attempts": 0., "lastError": nil, "claimed": false, "createdAt": peeked["createdAt"], "updatedAt": peeked["createdAt"],
 	}, peeked)
 
-	b.exec(`UPDATE queen.log_timers SET created_at = '2020-01-01T00:00:00Z', attempts = 3, last_error = 'x', claim_token = gen_random_uuid(), claimed_until = now() - INTERVAL '1 s'`)
+	b.Exec(`UPDATE queen.log_timers SET created_at = '2020-01-01T00:00:00Z', attempts = 3, last_error = 'x', claim_token = gen_random_uuid(), claimed_until = now() - INTERVAL '1 s'`)
 	out, err := b.store.TimersApply(t.Context(), store.DefaultTenant(), "producer", list([]string{
 		`{"op":"reschedule","queue":"q","timerKey":"k","delayMs":0,"txn":"second","payload":""}`, cancel("none"), cancel("a"),
 	}))
@@ -150,9 +151,9 @@ func TestTimersScheduleAndCancel(t *testing.T) {
 		peeked["partition"], peeked["txn"], peeked["payload"], peeked["payloadZstd"], peeked["encrypted"], peeked["producerSub"],
 		peeked["attempts"], peeked["lastError"], peeked["createdAt"],
 	}, "all but its birth is new")
-	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NULL AND claimed_until IS NULL`))
+	require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NULL AND claimed_until IS NULL`))
 	require.Equal(t, map[string]any{"found": false, "queue": "q", "timerKey": "a"}, b.peek("a"))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.queues`), "the queue is born at the fire")
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.queues`), "the queue is born at the fire")
 
 	out, err = b.store.TimersApply(t.Context(), store.DefaultTenant(), "", list([]string{schedule("x", 9000), schedule("y", 1000), schedule("z", 5000), cancel("k")}))
 	require.NoError(t, err)
@@ -178,9 +179,9 @@ func TestTimerStates(t *testing.T) {
 		{"claimed for no time", `gen_random_uuid()`, `NULL`, false},
 	} {
 		for _, op := range []string{schedule("k", 1000), strings.Replace(schedule("k", 1000), "schedule", "reschedule", 1), cancel("k")} {
-			b.exec(`DELETE FROM queen.log_timers`)
+			b.Exec(`DELETE FROM queen.log_timers`)
 			b.timers(schedule("k", -1000))
-			b.exec(`UPDATE queen.log_timers SET claim_token = ` + c.token + `, claimed_until = ` + c.until)
+			b.Exec(`UPDATE queen.log_timers SET claim_token = ` + c.token + `, claimed_until = ` + c.until)
 			require.Equal(t, c.held, b.peek("k")["claimed"], c.name)
 			before := b.timerDump()
 			got := b.timers(op)[0]
@@ -198,12 +199,12 @@ func TestTimerStates(t *testing.T) {
 	}
 	// A lease ends exactly at its expiry, by the clock that the call uses.
 	b.timers(schedule("k", 0))
-	b.exec(`UPDATE queen.log_timers SET claim_token = gen_random_uuid(), claimed_until = '2031-01-01T00:00:00Z'`)
+	b.Exec(`UPDATE queen.log_timers SET claim_token = gen_random_uuid(), claimed_until = '2031-01-01T00:00:00Z'`)
 	for instant, status := range map[string]string{"2030-12-31T23:59:59.999999Z": `"scheduled"`, "2031-01-01T00:00:00Z": `"rescheduled"`} {
-		answer, err := b.query(`SELECT queen.log_timers_apply_v1($1, $2, NULL, $3::text::timestamptz)`, string(list([]string{schedule("k", 0)})), store.DefaultTenant(), instant)
+		answer, err := b.Query(`SELECT queen.log_timers_apply_v1($1, $2, NULL, $3::text::timestamptz)`, string(list([]string{schedule("k", 0)})), store.DefaultTenant(), instant)
 		require.NoError(t, err)
 		require.Contains(t, answer, status)
-		b.exec(`UPDATE queen.log_timers SET claim_token = gen_random_uuid(), claimed_until = '2031-01-01T00:00:00Z'`)
+		b.Exec(`UPDATE queen.log_timers SET claim_token = gen_random_uuid(), claimed_until = '2031-01-01T00:00:00Z'`)
 	}
 }
 
@@ -269,12 +270,12 @@ func TestTimersListAndCount(t *testing.T) {
 		`SELECT queen.log_timers_list_v1('00000000-0000-0000-0000-000000000001', '')::text`,
 		`SELECT queen.log_timers_list_v1('00000000-0000-0000-0000-000000000001', NULL)::text`,
 	} {
-		require.Equal(t, "22023", sqlState(t, b.try(call)), call)
+		require.Equal(t, "22023", sqltest.SQLState(t, b.Try(call)), call)
 	}
 	_, err := b.store.TimersList(t.Context(), store.DefaultTenant(), "", "", 0)
 	require.ErrorAs(t, err, new(*timers.RequestError))
 
-	b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
+	b.Exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
 		SELECT 'many', 'k' || g, now(), 't', gen_random_uuid(), '' FROM generate_series(1, 1001) AS g`)
 	for limit, want := range map[int]int{0: 100, 5000: 1000} {
 		doc, err := b.store.TimersList(t.Context(), store.DefaultTenant(), "many", "", limit)
@@ -287,7 +288,7 @@ func TestTimersListAndCount(t *testing.T) {
 func TestTimersListReadsNoPayloads(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
+	b.Exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
 		SELECT 'q', 'k' || g, now(), 't', gen_random_uuid(), (SELECT string_agg(uuid_send(gen_random_uuid()), ''::bytea) FROM generate_series(1, 1000 + g - g))
 		FROM generate_series(1, 60) AS g`)
 	b.inTx(func(ctx context.Context, tx pgx.Tx) error {
@@ -316,10 +317,10 @@ func TestTimersAreDueByTheClockOfTheDatabase(t *testing.T) {
 	at, err := time.Parse(time.RFC3339Nano, got[0]["deliverAt"].(string))
 	require.NoError(t, err)
 	var now time.Time
-	b.one([]any{&now}, `SELECT clock_timestamp()`)
+	b.One([]any{&now}, `SELECT clock_timestamp()`)
 	require.WithinDuration(t, now.Add(time.Hour), at, 30*time.Second)
 	require.Empty(t, b.claim(10))
-	b.exec(`UPDATE queen.log_timers SET deliver_at = now()`)
+	b.Exec(`UPDATE queen.log_timers SET deliver_at = now()`)
 	require.Len(t, b.claim(10), 1)
 }
 
@@ -346,7 +347,7 @@ func TestTransactionCancelsATimerThatIsClaimed(t *testing.T) {
 func TestTimersPassServerErrorsThrough(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`ALTER TABLE queen.log_timers RENAME TO timers_gone`)
+	b.Exec(`ALTER TABLE queen.log_timers RENAME TO timers_gone`)
 	_, err := b.store.TimersApply(t.Context(), store.DefaultTenant(), "", list([]string{schedule("a", 0)}))
 	require.Equal(t, sqlcall.RetryLater, sqlcall.Classify(err))
 	require.NotErrorAs(t, err, new(*timers.RequestError))

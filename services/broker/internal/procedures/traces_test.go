@@ -28,7 +28,7 @@ func (b *bench) trace(second int, tr browse.TraceRecord) string {
 	doc, err := b.store.RecordTrace(b.t.Context(), tr)
 	require.NoError(b.t, err)
 	id := object(b.t, doc)["traceId"].(string)
-	b.exec(`UPDATE queen.message_traces SET created_at = '2026-05-01 10:00Z'::timestamptz + make_interval(secs => $2::int) WHERE id = $1`, id, second)
+	b.Exec(`UPDATE queen.message_traces SET created_at = '2026-05-01 10:00Z'::timestamptz + make_interval(secs => $2::int) WHERE id = $1`, id, second)
 	return id
 }
 
@@ -48,7 +48,7 @@ func shown(t *testing.T, doc []byte, err error, key, field string) (out []string
 func TestTracesOfAMessage(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	late := b.trace(9, browse.TraceRecord{
 		PartitionID: pid.String(), TransactionID: "tx", ConsumerGroup: "g", EventType: "step", Data: json.RawMessage(`[1]`),
 		WorkerID: "w", Names: []string{"b", "a", "b"},
@@ -71,7 +71,7 @@ func TestTracesOfAMessage(t *testing.T) {
 	doc, err = b.store.MessageTraces(t.Context(), uuid.New(), pid, "tx", browse.PageArgs{Limit: 10})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"traces":[]}`, string(doc), "a partition of another tenant")
-	b.exec(`DELETE FROM queen.queues`)
+	b.Exec(`DELETE FROM queen.queues`)
 	left, _ := shown(t, first(b.store.MessageTraces(t.Context(), store.DefaultTenant(), pid, "tx", browse.PageArgs{Limit: 10})), nil, "traces", "id")
 	require.Equal(t, []string{early, late}, left, "they outlive the partition")
 }
@@ -87,10 +87,10 @@ func first(doc json.RawMessage, err error) []byte {
 func TestTracesByName(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	foreign := segment("q", "p", 1)
 	foreign.Tenant = uuid.New()
-	other := b.queued(foreign).PartitionID
+	other := b.Queued(foreign).PartitionID
 	var ids []string
 	for i := range 5 {
 		ids = append(ids, b.trace(i/2, browse.TraceRecord{PartitionID: pid.String(), TransactionID: fmt.Sprint("tx", i), Names: []string{"flow", fmt.Sprint("own", i)}}))
@@ -131,13 +131,13 @@ func TestTracesByName(t *testing.T) {
 func TestTracePageEndsAtByteLimit(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	const traces = 17
 	ids := make([]string, traces)
 	for i := range ids {
 		ids[i] = b.trace(i, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "tx", Names: []string{"flow"}})
 	}
-	b.exec(`UPDATE queen.message_traces SET data = to_jsonb(repeat('ab', 500000))`)
+	b.Exec(`UPDATE queen.message_traces SET data = to_jsonb(repeat('ab', 500000))`)
 	for name, read := range map[string]func(page browse.PageArgs) (json.RawMessage, error){
 		"by address": func(page browse.PageArgs) (json.RawMessage, error) {
 			return b.store.MessageTraces(t.Context(), store.DefaultTenant(), pid, "tx", page)
@@ -161,7 +161,7 @@ func TestTraceNames(t *testing.T) {
 	b := setup(t)
 	require.JSONEq(t, `{"trace_names":[],"total":0,"pagination":{"limit":50,"offset":0}}`,
 		string(first(b.store.TraceNames(t.Context(), sqlcall.WholeTenant(store.DefaultTenant()), browse.PageArgs{Limit: 50}))))
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	b.trace(1, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "a", Names: []string{"old", "often"}})
 	b.trace(5, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "a", Names: []string{"often"}})
 	b.trace(7, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "b", Names: []string{"often", "as late", "dotted.name"}})
@@ -193,11 +193,11 @@ func TestTraceNames(t *testing.T) {
 func TestTracesOfForeignPartitionsAreRejected(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	doc, err := b.store.RecordTrace(t.Context(), browse.TraceRecord{Tenant: uuid.New(), PartitionID: pid.String(), TransactionID: "t", Data: json.RawMessage(`1`)})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"success":false,"error":"Message not found"}`, string(doc))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.message_traces`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.message_traces`))
 	_, err = b.store.RecordTrace(t.Context(), browse.TraceRecord{Tenant: store.DefaultTenant(), PartitionID: "nope", TransactionID: "t", Data: json.RawMessage(`1`)})
 	require.ErrorContains(t, err, `invalid input syntax for type uuid: "nope"`)
 }
@@ -205,14 +205,14 @@ func TestTracesOfForeignPartitionsAreRejected(t *testing.T) {
 func TestTracesTakeAnyData(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	raw := func(s string) string { return `{"$raw":"` + base64.StdEncoding.EncodeToString([]byte(s)) + `"}` }
 	for data, want := range map[string]string{
 		`null`: `null`, `"x"`: `"x"`, `{"a":[1]}`: `{"a":[1]}`, `"\u0000"`: raw(`"\u0000"`), `"\ud800"`: raw(`"\ud800"`), `1e999999`: raw(`1e999999`),
 	} {
 		id := b.trace(1, browse.TraceRecord{PartitionID: pid.String(), TransactionID: "t", Data: json.RawMessage(data)})
 		var got string
-		b.one([]any{&got}, `SELECT data::text FROM queen.message_traces WHERE id = $1`, id)
+		b.One([]any{&got}, `SELECT data::text FROM queen.message_traces WHERE id = $1`, id)
 		require.JSONEq(t, want, got, data)
 	}
 }
@@ -220,7 +220,7 @@ func TestTracesTakeAnyData(t *testing.T) {
 func TestInvalidPageTokensAreRejected(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
+	pid := b.Queued(segment("q", "p", 1)).PartitionID
 	micros := fmt.Sprint(time.Now().UnixMicro())
 	for _, mark := range []string{"x", "1", "-1." + pid.String(), micros + ".", micros + ".x", "12345678901234567." + pid.String(), micros + "." + pid.String() + "0"} {
 		page := browse.PageArgs{Limit: 1, After: mark}

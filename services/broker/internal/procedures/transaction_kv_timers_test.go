@@ -17,6 +17,7 @@ import (
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
+	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 func TestTransactionWithKeysAndTimers(t *testing.T) {
@@ -41,7 +42,7 @@ func TestTransactionWithKeysAndTimers(t *testing.T) {
 	require.Equal(t, timers[2]["deliverAt"], out.Timers.Next.UTC().Format("2006-01-02T15:04:05.000000Z"))
 	require.True(t, out.Timers.Next.After(before))
 	require.Equal(t, "me", b.peek("later")["producerSub"])
-	require.EqualValues(t, 1, b.count(`SELECT count(DISTINCT x.at) FROM (SELECT updated_at AS at FROM queen.log_timers UNION ALL SELECT updated_at FROM queen.kv WHERE key = 'count') AS x`),
+	require.EqualValues(t, 1, b.Count(`SELECT count(DISTINCT x.at) FROM (SELECT updated_at AS at FROM queen.log_timers UNION ALL SELECT updated_at FROM queen.kv WHERE key = 'count') AS x`),
 		"one instant for keys and timers")
 
 	none := b.commit(store.Transaction{KV: []byte(`[]`), Timers: []byte(`null`)})
@@ -169,7 +170,7 @@ func TestTransactionLockOrder(t *testing.T) {
 		`SELECT FROM queen.log_consumers FOR UPDATE`,
 	}
 	for i, held := range stages {
-		b.exec(`DELETE FROM queen.log_consumers`)
+		b.Exec(`DELETE FROM queen.log_consumers`)
 		b.leased(pid, group, "w", 0, 4)
 		var group errgroup.Group
 		require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
@@ -181,15 +182,15 @@ func TestTransactionLockOrder(t *testing.T) {
 					_, err := b.store.Transaction(t.Context(), tx())
 					return err
 				})
-				if err := waitUntilBlocked(ctx, holder, 1); err != nil {
+				if err := sqltest.WaitUntilBlocked(ctx, holder, 1); err != nil {
 					return err
 				}
 				for k, behind := range stages {
-					_, err := b.query(strings.Replace(behind, "SELECT FROM", "SELECT 'free' FROM", 1) + ` NOWAIT LIMIT 1`)
+					_, err := b.Query(strings.Replace(behind, "SELECT FROM", "SELECT 'free' FROM", 1) + ` NOWAIT LIMIT 1`)
 					if k > i {
 						require.NoError(t, err, "%s while %s", behind, held)
 					} else {
-						require.Equal(t, "55P03", sqlState(t, err), "%s while %s", behind, held)
+						require.Equal(t, "55P03", sqltest.SQLState(t, err), "%s while %s", behind, held)
 					}
 				}
 				return nil

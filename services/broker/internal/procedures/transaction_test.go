@@ -53,7 +53,7 @@ func (b *bench) wireTx(request string) (resp string, err error) {
 // dump returns the content of every table that a transaction may change.
 func (b *bench) dump() (text string) {
 	b.t.Helper()
-	b.one([]any{&text}, `SELECT jsonb_build_object(
+	b.One([]any{&text}, `SELECT jsonb_build_object(
 		'queues', (SELECT jsonb_agg(to_jsonb(t) ORDER BY id) FROM queen.queues t),
 		'partitions', (SELECT jsonb_agg(to_jsonb(t) ORDER BY id) FROM queen.log_partitions t),
 		'segments', (SELECT jsonb_agg(to_jsonb(t) ORDER BY partition_id, base_offset) FROM queen.log_segments t),
@@ -68,7 +68,7 @@ func TestTransactionPushesAndAcks(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	p := b.partition()
-	r := b.queued(segment("q", "r", 10, 11)).PartitionID
+	r := b.Queued(segment("q", "r", 10, 11)).PartitionID
 	b.leased(p, "b", "w1", 0, 4)
 	b.leased(p, "a", "w2", 0, 4)
 	b.leased(r, "a", "w3", -1, 1)
@@ -99,7 +99,7 @@ func TestTransactionPushesAndAcks(t *testing.T) {
 	require.Equal(t, out.Pushes[0].PartitionID, out.Pushes[2].PartitionID)
 	require.Equal(t, p, out.Pushes[1].PartitionID)
 	var namespace, task string
-	b.one([]any{&namespace, &task}, `SELECT namespace, task FROM queen.queues WHERE name = 'new.task'`)
+	b.One([]any{&namespace, &task}, `SELECT namespace, task FROM queen.queues WHERE name = 'new.task'`)
 	require.Equal(t, []string{"new", "task"}, []string{namespace, task})
 }
 
@@ -174,7 +174,7 @@ func TestTransactionRejectedChangesNothing(t *testing.T) {
 			tx.Acks = append(tx.Acks, txAck(pid, group, "w", 5))
 		}, "ack_rejected", unknown},
 		"an id that was purged": {func(b *bench, pid uuid.UUID, tx *store.Transaction) {
-			b.exec(`UPDATE queen.log_partitions SET txns_start = 3 WHERE id = $1`, pid)
+			b.Exec(`UPDATE queen.log_partitions SET txns_start = 3 WHERE id = $1`, pid)
 			tx.Acks = append(tx.Acks, txAck(pid, group, "w", 2))
 		}, "ack_rejected", unknown},
 		"another lease": {func(_ *bench, pid uuid.UUID, tx *store.Transaction) {
@@ -212,7 +212,7 @@ func TestTransactionRejectedChangesNothing(t *testing.T) {
 		"another tenant's partition": {func(b *bench, _ uuid.UUID, tx *store.Transaction) {
 			theirs := segment("q", "p", 1)
 			theirs.Tenant = foreign
-			pid := b.queued(theirs).PartitionID
+			pid := b.Queued(theirs).PartitionID
 			b.cursorAt(pid, group, -1)
 			tx.Acks = append(tx.Acks, txAck(pid, group, "", 1))
 		}, "ack_rejected", ""},
@@ -234,7 +234,7 @@ func TestTransactionRejectedChangesNothing(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			pid := b.partition()
-			first := b.queued(segment("q", "first", 1)).PartitionID
+			first := b.Queued(segment("q", "first", 1)).PartitionID
 			b.leased(pid, group, "w", 0, 4)
 			b.leased(first, group, "w", -1, 0)
 			tx := store.Transaction{
@@ -261,7 +261,7 @@ func TestTransactionRejectedChangesNothing(t *testing.T) {
 func TestTransactionAcceptsAnyOfTheListedHolders(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	p, r := b.partition(), b.queued(segment("q", "r", 1)).PartitionID
+	p, r := b.partition(), b.Queued(segment("q", "r", 1)).PartitionID
 	b.leased(p, group, "w1", 0, 4)
 	b.leased(r, group, "w2", -1, 0)
 	tx := store.Transaction{Acks: []store.TxAck{txAck(p, group, "", 4), txAck(r, group, "", 1)}}
@@ -375,7 +375,7 @@ func TestTransactionWireForms(t *testing.T) {
 		"positional without leased batch": {fmt.Sprintf(`{"acks":[{"partitionId":%q,"group":"idle","uptoOff":4}]}`, pid), "QTXN ack failed: no leased batch; transaction rolled back", held(0, 10, 1)},
 	}
 	for name, c := range cases {
-		b.exec(`DELETE FROM queen.log_consumers`)
+		b.Exec(`DELETE FROM queen.log_consumers`)
 		b.leased(pid, group, "w", 0, 4)
 		b.cursorAt(pid, "idle", 0)
 		resp, err := b.wireTx(c.request)
@@ -410,7 +410,7 @@ func TestTransactionWirePushes(t *testing.T) {
 	var out struct{ Pushes []struct{ BaseOffset int64 } }
 	require.NoError(t, json.Unmarshal([]byte(resp), &out))
 	require.Equal(t, []struct{ BaseOffset int64 }{{0}, {8}}, out.Pushes)
-	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.log_segments WHERE blob = 'x'`))
+	require.EqualValues(t, 2, b.Count(`SELECT count(*) FROM queen.log_segments WHERE blob = 'x'`))
 }
 
 // The results of acks are in execution order, each with its position in the request.

@@ -33,7 +33,7 @@ func TestSyncWithoutWebhooksWritesNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	require.Zero(t, b.syncWebhooks(webhookBroker()))
-	require.Zero(t, b.count(`SELECT count(pg_current_xact_id_if_assigned())
+	require.Zero(t, b.Count(`SELECT count(pg_current_xact_id_if_assigned())
 		FROM queen.webhooks_sync_v1(gen_random_uuid(), 'broker', TRUE, TRUE, 0, NULL, '[]')`))
 }
 
@@ -68,7 +68,7 @@ func TestEachWebhookOfAnExpiredLeaseGoesToOneBroker(t *testing.T) {
 	}
 	dead := webhookBroker()
 	all := b.syncWebhooks(dead).Held
-	b.exec(`UPDATE queen.webhook_leases SET renewed_at = now() - INTERVAL '16 seconds'`)
+	b.Exec(`UPDATE queen.webhook_leases SET renewed_at = now() - INTERVAL '16 seconds'`)
 
 	brokers := []*webhooks.SyncCall{webhookBroker(), webhookBroker(), webhookBroker(), webhookBroker()}
 	var calls sync.WaitGroup
@@ -91,10 +91,10 @@ func TestWebhookLeaseExpiresAfterTheClockWasSetBack(t *testing.T) {
 	b := setup(t)
 	b.writeWebhook(webhookWrite("q", "g"), webhooks.WebhookCreated)
 	b.syncWebhooks(webhookBroker())
-	b.exec(`UPDATE queen.webhook_leases SET renewed_at = now() + INTERVAL '1 day'`)
+	b.Exec(`UPDATE queen.webhook_leases SET renewed_at = now() + INTERVAL '1 day'`)
 	other := webhookBroker()
 	require.Empty(t, b.syncWebhooks(other).Held)
-	b.exec(`UPDATE queen.webhook_leases SET renewed_at = renewed_at - INTERVAL '16 seconds'`)
+	b.Exec(`UPDATE queen.webhook_leases SET renewed_at = renewed_at - INTERVAL '16 seconds'`)
 	require.Len(t, b.syncWebhooks(other).Held, 1)
 }
 
@@ -104,18 +104,18 @@ func TestPopOfARegisteredGroupCreatesNothing(t *testing.T) {
 	p := store.Pop{Tenant: store.DefaultTenant(), Group: "g", Budget: 1, Worker: "w", SubMode: "registered"}
 	_, err := b.store.PopWildcard(t.Context(), "q", p)
 	require.NoError(t, err)
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.queues`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.queues`))
 
-	b.exec(`SELECT queen.log_provision_v1(ARRAY[$1::UUID], '{q}', '{p}')`, p.Tenant)
+	b.Exec(`SELECT queen.log_provision_v1(ARRAY[$1::UUID], '{q}', '{p}')`, p.Tenant)
 	_, err = b.store.PopWildcard(t.Context(), "q", p)
 	require.NoError(t, err)
 	_, err = b.store.PopList(t.Context(), "q", []string{"p"}, false, p)
 	require.NoError(t, err)
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_groups_metadata`))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.consumer_groups_metadata`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_consumers`))
 
 	p.SubMode = "all"
 	_, err = b.store.PopList(t.Context(), "q", []string{"p"}, false, p)
 	require.NoError(t, err)
-	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_consumers`))
+	require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.log_consumers`))
 }

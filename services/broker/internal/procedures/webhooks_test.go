@@ -56,33 +56,33 @@ func TestPutWebhookWritesOnlyOverTheRevisionThatWasRead(t *testing.T) {
 	b := setup(t)
 	first := b.writeWebhook(webhookWrite("q", "g"), webhooks.WebhookCreated)
 	b.writeWebhook(webhookWrite("q", "g"), webhooks.WebhookStale)
-	b.exec(`UPDATE queen.webhooks SET status = '{"failing":true,"throttled":true,"inFlight":2}'`)
+	b.Exec(`UPDATE queen.webhooks SET status = '{"failing":true,"throttled":true,"inFlight":2}'`)
 	require.Equal(t, first, b.writeWebhook(first, webhooks.WebhookUnchanged))
 	require.Equal(t, true, b.webhookView(first.Key)["throttled"])
 
 	first.Secrets = []byte(`{"secret":"another"}`)
 	second := b.writeWebhook(first, webhooks.WebhookReplaced)
-	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.webhooks WHERE status = '{"failing":true,"inFlight":2}'`))
+	require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.webhooks WHERE status = '{"failing":true,"inFlight":2}'`))
 	b.writeWebhook(first, webhooks.WebhookStale)
 
-	b.exec(`SELECT queen.delete_queue_v1('q')`)
+	b.Exec(`SELECT queen.delete_queue_v1('q')`)
 	require.Nil(t, b.writeWebhook(second, webhooks.WebhookStale).Replaces)
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.queues`))
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.queues`))
 }
 
 func TestPutWebhookPositionsOnlyANewGroup(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.queued(segment("q", "p", 3))
-	b.exec(`SELECT queen.log_subscribe_v1(tenant_id, id, 'existing', 'all', NULL, FALSE) FROM queen.queues`)
+	b.Queued(segment("q", "p", 3))
+	b.Exec(`SELECT queen.log_subscribe_v1(tenant_id, id, 'existing', 'all', NULL, FALSE) FROM queen.queues`)
 	all := webhookWrite("q", "all")
 	all.Settings = json.RawMessage(`{"subscriptionMode":"all"}`)
 	for _, in := range []webhooks.Write{all, webhookWrite("q", "new"), webhookWrite("q", "existing")} {
 		b.writeWebhook(in, webhooks.WebhookCreated)
 	}
 	var committed map[string]int64
-	b.one([]any{&committed}, `SELECT jsonb_object_agg(consumer_group, committed) FROM queen.log_consumers`)
-	require.Equal(t, map[string]int64{"all": -1, "existing": -1, "new": b.count(`SELECT last_offset FROM queen.log_partitions`)}, committed)
+	b.One([]any{&committed}, `SELECT jsonb_object_agg(consumer_group, committed) FROM queen.log_consumers`)
+	require.Equal(t, map[string]int64{"all": -1, "existing": -1, "new": b.Count(`SELECT last_offset FROM queen.log_partitions`)}, committed)
 }
 
 func TestWebhookLimitHoldsUnderConcurrentPuts(t *testing.T) {
@@ -97,8 +97,8 @@ func TestWebhookLimitHoldsUnderConcurrentPuts(t *testing.T) {
 			})
 		}
 		puts.Wait()
-		require.EqualValues(t, limit, b.count(`SELECT count(*) FROM queen.webhooks`))
-		require.EqualValues(t, limit, b.count(`SELECT count(*) FROM queen.queues`), "a rejected write creates no queue")
+		require.EqualValues(t, limit, b.Count(`SELECT count(*) FROM queen.webhooks`))
+		require.EqualValues(t, limit, b.Count(`SELECT count(*) FROM queen.queues`), "a rejected write creates no queue")
 	}
 }
 
@@ -142,7 +142,7 @@ func TestPutWebhookRunsBesideDeletionsAndPauses(t *testing.T) {
 func TestPutWebhookRejectsASuspendedTenant(t *testing.T) {
 	t.Parallel()
 	b, in := setup(t), webhookWrite("q", "g")
-	b.exec(`INSERT INTO queen.suspended_tenants (tenant_id) VALUES ($1)`, in.Tenant)
+	b.Exec(`INSERT INTO queen.suspended_tenants (tenant_id) VALUES ($1)`, in.Tenant)
 	_, _, err := b.store.PutWebhook(t.Context(), in, 1)
 	require.True(t, sqlcall.Suspended(err), err)
 }
@@ -159,7 +159,7 @@ func TestWebhookViewShowsTheFirstStateThatHolds(t *testing.T) {
 		{`INSERT INTO queen.log_pauses (queue_id, consumer_group) SELECT id, 'g' FROM queen.queues`, "paused <nil> 0 map[error:new]"},
 		{`UPDATE queen.log_pauses SET paused_until = now()`, "unassigned <nil> 0 map[error:new]"},
 	} {
-		b.exec(step.change)
+		b.Exec(step.change)
 		v := b.webhookView(key)
 		require.Equal(t, step.want, fmt.Sprintf("%v %v %v %v", v["state"], v["broker"], v["inFlight"], v["lastError"]), step.change)
 	}
@@ -204,18 +204,18 @@ func TestListWebhooksPagesByQueueAndGroup(t *testing.T) {
 func TestListWebhooksReadsOnlyHaltedPartitions(t *testing.T) {
 	b := setup(t)
 	large, other := b.writeWebhook(webhookWrite("large", "g"), webhooks.WebhookCreated), b.writeWebhook(webhookWrite("other", "g"), webhooks.WebhookCreated)
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, generate_series(1, $1) FROM queen.queues WHERE name = 'large'`, longtest.Pick(10_000, 100_000))
-	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, halted_offset)
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, generate_series(1, $1) FROM queen.queues WHERE name = 'large'`, longtest.Pick(10_000, 100_000))
+	b.Exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, halted_offset)
 		SELECT id, 'g', CASE WHEN name IN ('1', '2', '3') THEN 0 END FROM queen.log_partitions`)
 	require.EqualValues(t, 3, b.webhookView(large.Key)["haltedPartitions"])
 	require.EqualValues(t, 0, b.webhookView(other.Key)["haltedPartitions"])
 	const rowsRead = `(SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_xact_user_tables WHERE relname IN ('log_partitions', 'log_consumers'))`
 	for range 2 {
-		b.exec(`DO $$ DECLARE n BIGINT := ` + rowsRead + `; BEGIN
+		b.Exec(`DO $$ DECLARE n BIGINT := ` + rowsRead + `; BEGIN
 			PERFORM queen.webhooks_list_v1('` + large.Tenant.String() + `', NULL, 0, '', 100, FALSE);
 			n := ` + rowsRead + ` - n;
 			ASSERT n BETWEEN 1 AND 20, n || ' rows were read';
 		END $$`)
-		b.exec(`ANALYZE queen.log_partitions, queen.log_consumers, queen.webhooks`)
+		b.Exec(`ANALYZE queen.log_partitions, queen.log_consumers, queen.webhooks`)
 	}
 }
