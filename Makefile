@@ -24,10 +24,8 @@ CONCURRENT_PACKAGES = $(shell go list ./pkg/client/... $(addprefix ./services/in
 	$(addprefix ./services/broker/internal/,dbcall deliver features/kv features/webhooks hotlist httpapi/fastpath limits produce queues round settle signal))
 RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 
-# To stay under five minutes, `make test` leaves two parts to FULL=1, which CI sets: the tests of
-# single procedures and of upgrades, and the end-to-end tests that need a database of their own.
-SHORT            = $(if $(filter 1,$(FULL)),,-short)
-OMITTED_PACKAGES = $(if $(SHORT),%/services/internal/schema %/services/broker/internal/procedures)
+# To stay under five minutes, `make test` leaves to FULL=1, which CI sets, the end-to-end tests that need a database of their own.
+SHORT = $(if $(filter 1,$(FULL)),,-short)
 
 # Packages whose tests run the service binaries. The test cache does not track those binaries, so
 # these always run with -count=1. They run one at a time (-p 1), because the load of one slows the
@@ -238,13 +236,13 @@ lint-scripts: $(WEB_PACKAGES) libraries original-client # Lint the TypeScript, J
 ##@ Quick tests
 
 .PHONY: test
-test: test-binaries ## Run the quick tests (FULL=1 adds those of the SQL and of faults and settings, RACE=1 the race detector)
-	@echo "tests of packages"; $(GO_TEST) -p 4 $(filter-out $(RACE_PACKAGES) $(OMITTED_PACKAGES),$(UNIT_PACKAGES))
+test: test-binaries ## Run the quick tests (FULL=1 adds those of faults and settings, RACE=1 the race detector)
+	@echo "tests of packages"; $(GO_TEST) -p 4 $(filter-out $(RACE_PACKAGES),$(UNIT_PACKAGES))
 	$(if $(RACE_PACKAGES),@echo "with the race detector"; CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -p 3 $(RACE_PACKAGES))
 	@echo "end-to-end suite"; $(TEST_SUITES) $(SHORT)
 	$(if $(filter client-test,$(MAKECMDGOALS)),,@echo "SQS API"; $(WITH_BINARIES) $(GO_TEST) -count=1 -short $(SQS_SUITE))
 	$(if $(SHORT),,@echo "forwarding between brokers"; $(WITH_BINARIES) $(GO_TEST) -count=1 $(FORWARDING_SUITE))
-	$(if $(SHORT),@echo "make test FULL=1 also tests services/internal/schema and services/broker/internal/procedures and runs the whole end-to-end suite")
+	$(if $(SHORT),@echo "make test FULL=1 runs the whole end-to-end suite")
 
 .PHONY: test-cluster
 test-cluster: test-binaries ## Test several processes together: maintainers, sweepers, rolling restarts, failovers, splits, three brokers

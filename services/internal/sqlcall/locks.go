@@ -33,7 +33,7 @@ const (
 func (c Caller) Operation(ctx context.Context, name, query string, args []any, dest ...any) error {
 	deadline := time.Now().Add(OperatorLockTimeout)
 	for wait := operatorWaitMin; ; wait = min(2*wait, OperatorWaitMax) {
-		err := c.Confirmed().RowAfter(ctx, LockTimeout(wait), name, query, args, dest...)
+		err := c.Confirmed().RowWaiting(ctx, wait, name, query, args, dest...)
 		if !errors.Is(err, ErrLocked) || time.Until(deadline) < 3*wait || !lifecycle.Sleep(ctx, 2*wait) {
 			return err
 		}
@@ -47,22 +47,11 @@ func (c Caller) OperationJSON(ctx context.Context, name, query string, args ...a
 	return doc, err
 }
 
-// LockLimit is a statement that limits the lock waits of the rest of its transaction.
-type LockLimit struct {
-	Query string
-	Args  []any
-}
-
-// LockTimeout limits each wait for a lock.
-func LockTimeout(wait time.Duration) LockLimit {
-	return LockLimit{`SELECT set_config('lock_timeout', $1::bigint::text, TRUE)`, []any{wait.Milliseconds()}}
-}
-
-// RowAfter is Row after limit, in one transaction and one round trip.
-func (c Caller) RowAfter(ctx context.Context, limit LockLimit, name, query string, args []any, dest ...any) error {
+// RowWaiting is Row with a limit on each wait for a lock, in one transaction and one round trip.
+func (c Caller) RowWaiting(ctx context.Context, wait time.Duration, name, query string, args []any, dest ...any) error {
 	return MarkLocked(c.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
 		var batch pgx.Batch
-		batch.Queue(limit.Query, limit.Args...)
+		batch.Queue(`SELECT set_config('lock_timeout', $1::bigint::text, TRUE)`, wait.Milliseconds())
 		batch.Queue(query, args...).QueryRow(func(row pgx.Row) error { return row.Scan(dest...) })
 		return conn.SendBatch(ctx, &batch).Close()
 	}))
