@@ -102,7 +102,10 @@ BEGIN
         p_max_partitions := CASE WHEN v_all THEN p_conflated_max ELSE p_max_partitions END;
     END IF;
 
-    -- 1. Find the partition, or the queues to sample.
+    -- 1. Find the partition, or the queues to sample. Only the latter writes even when there is nothing to claim.
+    IF p_partition IS NULL THEN
+        PERFORM queen.require_active_tenant_v1(p_tenant);
+    END IF;
     IF p_partition IS NOT NULL THEN
         SELECT x.p_sub_mode, x.p_sub_from, ARRAY[x.r_pid], x.r_new INTO p_sub_mode, p_sub_from, v_pids, v_new
         FROM queen.log_pop_partition_v1(p_tenant, p_queue, p_partition, p_group, p_waited, p_sub_mode, p_sub_from) AS x;

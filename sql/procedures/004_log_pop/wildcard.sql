@@ -128,7 +128,6 @@ AS $$
 DECLARE
     v_queue UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
 BEGIN
-    PERFORM queen.require_active_tenant_v1(p_tenant);
     IF v_queue IS NULL AND p_waited THEN
         r_unregistered := TRUE;
         RETURN;
@@ -159,7 +158,6 @@ DECLARE
     v_new   UUID[];
     v_queue UUID;
 BEGIN
-    PERFORM queen.require_active_tenant_v1(p_tenant);
     IF NOT queen.log_discovery_known_v1(p_tenant, p_group, p_namespace, p_task) THEN
         IF NOT pg_try_advisory_xact_lock(hashtextextended(
             p_tenant::text || '/' || p_group || '/' || p_namespace || '/' || p_task, 43)) THEN
