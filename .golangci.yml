@@ -118,6 +118,7 @@ linters:
           files:
             - "**/broker/internal/**"
             - "!**/broker/internal/app/**"
+            - "!**/broker/internal/brokertest/calls/**"
             - "!**/broker/internal/features/**"
             - "!**/broker/internal/transact/**"
             - "!$test"
@@ -219,6 +220,7 @@ linters:
             - "!**/services/internal/schema/**"
             - "!**/services/internal/sqlcall/**"
             - "!**/services/internal/store/**"
+            - "!**/services/internal/listing/**"
             - "!**/services/internal/testing/pgtest/**"
             - "!**/services/internal/testing/sqltest/**"
             - "!**/services/internal/pglocal/**"
@@ -228,7 +230,7 @@ linters:
             - "!**/services/tests/**"
             - "!$test"
           deny:
-            - {pkg: github.com/jackc/pgx, desc: "pgx stays in pgdb, schema, sqlcall, store, the test servers and the store.go and store_*.go of a feature"}
+            - {pkg: github.com/jackc/pgx, desc: "pgx stays in pgdb, schema, sqlcall, store, listing, the test servers and the store.go and store_*.go of a feature"}
         gossip:
           list-mode: lax
           files: ["!**/services/internal/hints/**"]

@@ -343,7 +343,7 @@ func (f fixed) KVApply(context.Context, uuid.UUID, json.RawMessage) (json.RawMes
 func (f fixed) KVTogether(context.Context, uuid.UUID, json.RawMessage) (json.RawMessage, error) {
 	return json.RawMessage(f), nil
 }
-func (f fixed) KVList(context.Context, uuid.UUID, kv.KVPage) (json.RawMessage, error) {
+func (f fixed) KVList(context.Context, uuid.UUID, kv.Page) (json.RawMessage, error) {
 	return json.RawMessage(f), nil
 }
 func (f fixed) KVNamespaces(context.Context, sqlcall.Scope) (json.RawMessage, error) {

@@ -358,7 +358,7 @@ func TestKVReadBudget(t *testing.T) {
 	require.Equal(t, true, spent[2]["found"], "a get always returns its value")
 	require.Equal(t, false, spent[3]["truncated"])
 
-	doc, err := b.store.KVList(t.Context(), store.DefaultTenant(), kv.KVPage{Namespace: "n"})
+	doc, err := b.store.KVList(t.Context(), store.DefaultTenant(), kv.Page{Namespace: "n"})
 	require.NoError(t, err)
 	listed := object(t, doc)
 	require.Len(t, listed["rows"], 64)
@@ -461,13 +461,13 @@ func TestKVList(t *testing.T) {
 	b := setup(t)
 	b.kv(put("a", `"value":{"x":1},"forever":true`), put("b", `"value":2,"ttlSeconds":60`), put("c", `"value":3,"forever":true`))
 	b.expired("b2", `"dead"`)
-	page := func(p kv.KVPage) map[string]any {
+	page := func(p kv.Page) map[string]any {
 		p.Namespace = "n"
 		doc, err := b.store.KVList(t.Context(), store.DefaultTenant(), p)
 		require.NoError(t, err)
 		return object(t, doc)
 	}
-	all := page(kv.KVPage{})
+	all := page(kv.Page{})
 	require.Equal(t, []any{"a", "b", "c"}, keys(all["rows"]))
 	require.Equal(t, []any{false, nil, float64(len(`{"x": 1}23`))}, []any{all["truncated"], all["nextAfter"], all["bytes"]})
 	first := element(all["rows"].([]any)[0].(map[string]any))
@@ -476,33 +476,33 @@ func TestKVList(t *testing.T) {
 	require.Regexp(t, `^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z$`, second["expiresAt"])
 	require.Regexp(t, `^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z$`, second["updatedAt"])
 
-	dead := page(kv.KVPage{IncludeExpired: true, KeysOnly: true})
+	dead := page(kv.Page{IncludeExpired: true, KeysOnly: true})
 	require.Equal(t, []any{"a", "b", "b2", "c"}, keys(dead["rows"]))
 	require.Zero(t, dead["bytes"])
 	third := element(dead["rows"].([]any)[2].(map[string]any))
 	require.Equal(t, true, third["expired"])
 	require.NotContains(t, third, "value")
 
-	part := page(kv.KVPage{Limit: 2, After: "a"})
+	part := page(kv.Page{Limit: 2, After: "a"})
 	require.Equal(t, []any{"b", "c"}, keys(part["rows"]))
-	part = page(kv.KVPage{Limit: -3})
+	part = page(kv.Page{Limit: -3})
 	require.Equal(t, []any{[]any{"a"}, true, "a"}, []any{keys(part["rows"]), part["truncated"], part["nextAfter"]})
-	require.Empty(t, page(kv.KVPage{Prefix: strings.Repeat("x", 4000)})["rows"], "a prefix that is too long matches nothing")
-	require.Equal(t, []any{"b"}, keys(page(kv.KVPage{Prefix: "b"})["rows"]))
+	require.Empty(t, page(kv.Page{Prefix: strings.Repeat("x", 4000)})["rows"], "a prefix that is too long matches nothing")
+	require.Equal(t, []any{"b"}, keys(page(kv.Page{Prefix: "b"})["rows"]))
 
-	doc, err := b.store.KVList(t.Context(), store.DefaultTenant(), kv.KVPage{Namespace: "unheard-of"})
+	doc, err := b.store.KVList(t.Context(), store.DefaultTenant(), kv.Page{Namespace: "unheard-of"})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"rows":[],"truncated":false,"nextAfter":null,"bytes":0}`, string(doc))
-	_, err = b.store.KVList(t.Context(), store.DefaultTenant(), kv.KVPage{Namespace: "Bad"})
+	_, err = b.store.KVList(t.Context(), store.DefaultTenant(), kv.Page{Namespace: "Bad"})
 	var rejected *store.KVRequestError
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, "kv_bad_namespace", rejected.Reason)
 
 	b.Exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'many', 'k' || g, '1', g FROM generate_series(1, 1001) AS g`)
-	doc, err = b.store.KVList(t.Context(), store.DefaultTenant(), kv.KVPage{Namespace: "many", Limit: 5000})
+	doc, err = b.store.KVList(t.Context(), store.DefaultTenant(), kv.Page{Namespace: "many", Limit: 5000})
 	require.NoError(t, err)
 	require.Len(t, object(t, doc)["rows"], 1000)
-	doc, err = b.store.KVList(t.Context(), store.DefaultTenant(), kv.KVPage{Namespace: "many"})
+	doc, err = b.store.KVList(t.Context(), store.DefaultTenant(), kv.Page{Namespace: "many"})
 	require.NoError(t, err)
 	require.Len(t, object(t, doc)["rows"], 100)
 }

@@ -255,7 +255,7 @@ func TestKVTenantsAreIsolated(t *testing.T) {
 	require.Equal(t, []any{"k"}, all[1]["missing"])
 	require.Empty(t, all[2]["rows"])
 	require.Equal(t, "absent", all[3]["reason"])
-	page, err := b.store.KVList(t.Context(), other, kv.KVPage{Namespace: "n"})
+	page, err := b.store.KVList(t.Context(), other, kv.Page{Namespace: "n"})
 	require.NoError(t, err)
 	require.Empty(t, object(t, page)["rows"])
 	names, err := b.store.KVNamespaces(t.Context(), sqlcall.WholeTenant(other))

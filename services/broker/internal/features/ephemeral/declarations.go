@@ -31,9 +31,9 @@ const (
 )
 
 // inForce applies this broker's defaults and ceilings. 0 selects the default of a bound or a lease.
-func inForce(c config.Ephemeral, sent EphemeralOptions) memqueue.Options {
+func inForce(c config.Ephemeral, sent Options) memqueue.Options {
 	value := func(n *int) int { return max(*cmp.Or(n, new(int)), 0) }
-	window := cmp.Or(sent.WindowBuffer, new(EphemeralWindow))
+	window := cmp.Or(sent.WindowBuffer, new(Window))
 	return memqueue.Options{
 		MaxBytes:     min(cmp.Or(int64(value(sent.MaxBytes)), c.QueueMaxBytes), c.QueueMaxBytes),
 		MaxLength:    min(cmp.Or(value(sent.MaxLength), c.QueueMaxLength), c.QueueMaxLength),
@@ -48,8 +48,8 @@ func inForce(c config.Ephemeral, sent EphemeralOptions) memqueue.Options {
 }
 
 // clamped returns a warning for each option that is not applied as it was sent.
-func clamped(c config.Ephemeral, sent EphemeralOptions) (w wire.Warnings) {
-	o, window := inForce(c, sent), cmp.Or(sent.WindowBuffer, new(EphemeralWindow))
+func clamped(c config.Ephemeral, sent Options) (w wire.Warnings) {
+	o, window := inForce(c, sent), cmp.Or(sent.WindowBuffer, new(Window))
 	check := func(name string, sent *int, inForce int) {
 		if sent != nil && *sent > inForce {
 			w = w.With(fmt.Sprintf("%s is lowered to its ceiling of %d", name, inForce))
@@ -69,8 +69,8 @@ func clamped(c config.Ephemeral, sent EphemeralOptions) (w wire.Warnings) {
 }
 
 // removedLimits returns a warning for each limit that a declaration removes by omitting it.
-func removedLimits(c config.Ephemeral, previous json.RawMessage, sent EphemeralOptions) (w wire.Warnings) {
-	var stored EphemeralOptions
+func removedLimits(c config.Ephemeral, previous json.RawMessage, sent Options) (w wire.Warnings) {
+	var stored Options
 	if json.Unmarshal(previous, &stored) != nil { // the queue was not declared
 		return nil
 	}
@@ -87,7 +87,7 @@ func removedLimits(c config.Ephemeral, previous json.RawMessage, sent EphemeralO
 }
 
 // Configure stores a declaration, applies it on all brokers and returns it.
-func (s *Service) Configure(ctx context.Context, by Caller, queue string, options EphemeralOptions) (json.RawMessage, wire.Warnings, error) {
+func (s *Service) Configure(ctx context.Context, by Caller, queue string, options Options) (json.RawMessage, wire.Warnings, error) {
 	c := &call{Caller: by, Verb: verbDeclared, Queue: queue}
 	if err := s.gate.admit(by.Tenant); err != nil {
 		return nil, nil, err
@@ -212,7 +212,7 @@ func (s *Service) refresh(ctx context.Context, key memqueue.Key) error {
 }
 
 func (s *Service) declare(key memqueue.Key, stored json.RawMessage) error {
-	var options EphemeralOptions
+	var options Options
 	unreadable := json.Unmarshal(stored, &options) // the readable options of such a row still apply
 	if err := cmp.Or(s.queues.Declare(key, inForce(s.cfg, options)), unreadable); err != nil {
 		return fmt.Errorf("declare the ephemeral queue %q: %w", key.Queue, err)

@@ -83,7 +83,7 @@ func ephemeralQueue(c *httpapi.Exchange) (string, error) {
 
 // ephemeralPush handles POST /api/v1/ephemeral/push.
 func (a *Routes) ephemeralPush(c *httpapi.Exchange) error {
-	push, err := httpapi.ParseItems(c, 0, ReadEphemeralPush)
+	push, err := httpapi.ParseItems(c, 0, ReadPush)
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (a *Routes) ephemeralAck(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	acks, warnings, err := ReadEphemeralAcks(body)
+	acks, warnings, err := ReadAcks(body)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (a *Routes) ephemeralConfigure(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	queue, options, warnings, err := ReadEphemeralConfigure(body)
+	queue, options, warnings, err := ReadConfigure(body)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (a *Routes) ephemeralConfigure(c *httpapi.Exchange) error {
 
 // ephemeralReset handles POST /api/v1/ephemeral/reset.
 func (a *Routes) ephemeralReset(c *httpapi.Exchange) error {
-	queue, err := httpapi.ParseStrict(c, ReadEphemeralReset)
+	queue, err := httpapi.ParseStrict(c, ReadReset)
 	if err != nil {
 		return err
 	}
@@ -241,7 +241,7 @@ func (a *Routes) ephemeralPop(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	req, warnings, err := ReadEphemeralPop(values, a.PopDefaults.Timeout)
+	req, warnings, err := ReadPop(values, a.PopDefaults.Timeout)
 	if err != nil {
 		return err
 	}

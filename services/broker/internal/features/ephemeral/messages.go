@@ -16,7 +16,7 @@ import (
 )
 
 // Push stores all messages or none. It does not read the payloads after it returns.
-func (s *Service) Push(ctx context.Context, by Caller, push EphemeralPush) error {
+func (s *Service) Push(ctx context.Context, by Caller, push Push) error {
 	if err := s.gate.admit(by.Tenant); err != nil {
 		return err
 	}
@@ -26,7 +26,7 @@ func (s *Service) Push(ctx context.Context, by Caller, push EphemeralPush) error
 }
 
 // Ack returns one outcome for each ack.
-func (s *Service) Ack(ctx context.Context, by Caller, acks EphemeralAcks) ([]memqueue.EphemeralOutcome, error) {
+func (s *Service) Ack(ctx context.Context, by Caller, acks Acks) ([]memqueue.EphemeralOutcome, error) {
 	if err := s.gate.admit(by.Tenant); err != nil {
 		return nil, err
 	}

@@ -83,8 +83,8 @@ func readEphemeralList(body []byte, names *wire.Names, list string, item *wire.N
 	return top
 }
 
-// EphemeralPush is the body of POST /api/v1/ephemeral/push.
-type EphemeralPush struct {
+// Push is the body of POST /api/v1/ephemeral/push.
+type Push struct {
 	Queue, Partition string
 	// Payloads holds the text that a pop puts after "payload": for each message. That is its payload
 	// and then its member "headers", if it has any, so both count towards every bound of the queue.
@@ -92,8 +92,8 @@ type EphemeralPush struct {
 	Payloads [][]byte
 }
 
-// ReadEphemeralPush reads a push to an ephemeral queue.
-func ReadEphemeralPush(body []byte) (push EphemeralPush, _ wire.Warnings, _ error) {
+// ReadPush reads a push to an ephemeral queue.
+func ReadPush(body []byte) (push Push, _ wire.Warnings, _ error) {
 	top := readEphemeralList(body, ephemeralPushNames, "messages", ephemeralMessageNames, func(f *wire.Fields) {
 		if !f.Has("payload") {
 			f.Fail(f.Errorf("missing field `payload`: any JSON value is allowed, null included"))
@@ -104,8 +104,8 @@ func ReadEphemeralPush(body []byte) (push EphemeralPush, _ wire.Warnings, _ erro
 	return push, top.Warnings(), top.Err()
 }
 
-// ReadEphemeralPop reads a pop of an ephemeral queue. timeout applies if it waits and names none.
-func ReadEphemeralPop(values url.Values, timeout time.Duration) (memqueue.EphemeralPop, wire.Warnings, error) {
+// ReadPop reads a pop of an ephemeral queue. timeout applies if it waits and names none.
+func ReadPop(values url.Values, timeout time.Duration) (memqueue.EphemeralPop, wire.Warnings, error) {
 	f := wire.ReadQuery(values, ephemeralPopNames)
 	pop := memqueue.EphemeralPop{
 		Queue: requiredQueue(f), Partition: readName(f, wire.KindPartition), Group: wire.GroupOrDefault(readName(f, ephemeralGroup)),
@@ -118,14 +118,14 @@ func ReadEphemeralPop(values url.Values, timeout time.Duration) (memqueue.Epheme
 	return pop, f.Warnings(), f.Err()
 }
 
-// EphemeralAcks is the body of POST /api/v1/ephemeral/ack.
-type EphemeralAcks struct {
+// Acks is the body of POST /api/v1/ephemeral/ack.
+type Acks struct {
 	Queue, Group string
 	Acks         []memqueue.EphemeralAck
 }
 
-// ReadEphemeralAcks reads the acks for an ephemeral queue.
-func ReadEphemeralAcks(body []byte) (acks EphemeralAcks, _ wire.Warnings, _ error) {
+// ReadAcks reads the acks for an ephemeral queue.
+func ReadAcks(body []byte) (acks Acks, _ wire.Warnings, _ error) {
 	top := readEphemeralList(body, ephemeralAcksNames, "acks", ephemeralAckNames, func(f *wire.Fields) {
 		status := f.AckStatus(wire.AckCompleted, wire.AckFailed, wire.AckRetry, "success", "acked", "ok")
 		ack := memqueue.EphemeralAck{ID: f.Text("id"), Failed: status != wire.AckCompleted}
@@ -138,26 +138,26 @@ func ReadEphemeralAcks(body []byte) (acks EphemeralAcks, _ wire.Warnings, _ erro
 	return acks, top.Warnings(), top.Err()
 }
 
-// EphemeralOptions are the options of an ephemeral queue as they were sent. Absent ones are nil or
+// Options are the options of an ephemeral queue as they were sent. Absent ones are nil or
 // empty.
-type EphemeralOptions struct {
-	MaxBytes     *int             `json:"maxBytes,omitempty"`
-	MaxLength    *int             `json:"maxLength,omitempty"`
-	Policy       string           `json:"policy,omitempty"`
-	TTLSeconds   *int             `json:"ttlSeconds,omitempty"`
-	LeaseSeconds *int             `json:"leaseSeconds,omitempty"`
-	RetryLimit   *int             `json:"retryLimit,omitempty"`
-	WindowBuffer *EphemeralWindow `json:"windowBuffer,omitempty"`
+type Options struct {
+	MaxBytes     *int    `json:"maxBytes,omitempty"`
+	MaxLength    *int    `json:"maxLength,omitempty"`
+	Policy       string  `json:"policy,omitempty"`
+	TTLSeconds   *int    `json:"ttlSeconds,omitempty"`
+	LeaseSeconds *int    `json:"leaseSeconds,omitempty"`
+	RetryLimit   *int    `json:"retryLimit,omitempty"`
+	WindowBuffer *Window `json:"windowBuffer,omitempty"`
 }
 
-// EphemeralWindow makes a waiting pop collect messages.
-type EphemeralWindow struct {
+// Window makes a waiting pop collect messages.
+type Window struct {
 	Ms    *int `json:"ms,omitempty"`
 	Count *int `json:"count,omitempty"`
 }
 
-// ReadEphemeralConfigure reads the body of POST /api/v1/ephemeral/configure.
-func ReadEphemeralConfigure(body []byte) (queue string, options EphemeralOptions, _ wire.Warnings, _ error) {
+// ReadConfigure reads the body of POST /api/v1/ephemeral/configure.
+func ReadConfigure(body []byte) (queue string, options Options, _ wire.Warnings, _ error) {
 	top := wire.ReadNested(body, ephemeralConfigureNames, func(p *wire.Parser, name string) (bool, error) {
 		if name != "options" || p.Next() == 'n' {
 			return false, nil
@@ -168,7 +168,7 @@ func ReadEphemeralConfigure(body []byte) (queue string, options EphemeralOptions
 	return queue, options, top.Warnings(), top.Err()
 }
 
-func (o *EphemeralOptions) read(p *wire.Parser) error {
+func (o *Options) read(p *wire.Parser) error {
 	var f wire.Fields
 	if err := f.Read(p, ephemeralOptionNames, func(p *wire.Parser, name string) (bool, error) {
 		if name != "windowBuffer" || p.Next() == 'n' {
@@ -176,7 +176,7 @@ func (o *EphemeralOptions) read(p *wire.Parser) error {
 		}
 		var window wire.Fields
 		if window.Read(p, ephemeralWindowNames, nil) == nil {
-			o.WindowBuffer = &EphemeralWindow{Ms: optionalCount(&window, "ms"), Count: optionalCount(&window, "count")}
+			o.WindowBuffer = &Window{Ms: optionalCount(&window, "ms"), Count: optionalCount(&window, "count")}
 		}
 		return true, window.Err()
 	}); err != nil {
@@ -196,8 +196,8 @@ func optionalCount(f *wire.Fields, name string) *int {
 	return new(f.Int(name, 0, 0, math.MaxInt))
 }
 
-// ReadEphemeralReset reads the body of POST /api/v1/ephemeral/reset.
-func ReadEphemeralReset(body []byte) (queue string, _ error) {
+// ReadReset reads the body of POST /api/v1/ephemeral/reset.
+func ReadReset(body []byte) (queue string, _ error) {
 	f := wire.ReadObject(body, ephemeralResetNames)
 	queue = requiredQueue(f)
 	return queue, f.Err()

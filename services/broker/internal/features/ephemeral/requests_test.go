@@ -12,7 +12,7 @@ import (
 func TestAnAckNeedsAKnownStatusAndShortNames(t *testing.T) {
 	t.Parallel()
 	read := func(queue, status string) error {
-		_, _, err := ReadEphemeralAcks([]byte(`{"queue":"` + queue + `","acks":[{"id":"1","status":"` + status + `"}]}`))
+		_, _, err := ReadAcks([]byte(`{"queue":"` + queue + `","acks":[{"id":"1","status":"` + status + `"}]}`))
 		return err
 	}
 	longest := strings.Repeat("q", memqueue.MaxEphemeralNameBytes)

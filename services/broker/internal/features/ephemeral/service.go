@@ -54,7 +54,7 @@ func newService(c *core.Core) *Service {
 	s.deletions.watches = map[memqueue.Key]*deletionWatch{}
 	s.serving, s.stop = context.WithCancel(context.Background())
 	s.queues = memqueue.New(memqueue.Config{
-		MaxBytes: cfg.MaxBytes, Defaults: inForce(cfg, EphemeralOptions{}), Idle: time.Duration(cfg.ImplicitIdleS) * time.Second,
+		MaxBytes: cfg.MaxBytes, Defaults: inForce(cfg, Options{}), Idle: time.Duration(cfg.ImplicitIdleS) * time.Second,
 		Owns: func(key memqueue.Key) bool { return s.owner(key).Self },
 		Park: func() error { return s.park(ownerWaitBytes) }, Unpark: func() { s.unpark(ownerWaitBytes) },
 	})

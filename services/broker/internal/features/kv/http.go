@@ -265,7 +265,7 @@ func (a *Routes) kvList(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	page, warnings, err := ReadKVPage(body)
+	page, warnings, err := ReadPage(body)
 	if err != nil {
 		return badKVBody(err)
 	}

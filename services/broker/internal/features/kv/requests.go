@@ -61,23 +61,23 @@ func AppendKVOperation(dst []byte, op, namespace, key string, members []byte) []
 	return append(dst, `}]`...)
 }
 
-// KVPage is the body of a request to list keys.
-type KVPage struct {
+// Page is the body of a request to list keys.
+type Page struct {
 	Namespace, Prefix, After string
 	Limit                    int // 0 if not given
 	KeysOnly, IncludeExpired bool
 	Contains                 string
 }
 
-// maxKVPage is the maximum number of keys in a page.
-const maxKVPage = 1000
+// maxPage is the maximum number of keys in a page.
+const maxPage = 1000
 
-// ReadKVPage reads the body of a request to list keys. It clamps the limit to its range.
-func ReadKVPage(body []byte) (KVPage, wire.Warnings, error) {
+// ReadPage reads the body of a request to list keys. It clamps the limit to its range.
+func ReadPage(body []byte) (Page, wire.Warnings, error) {
 	f := wire.ReadObject(body, kvPageNames)
-	page := KVPage{
+	page := Page{
 		Namespace: keyText(f, "namespace"), Prefix: keyText(f, "prefix"), After: keyText(f, "after"), Contains: keyText(f, "contains"),
-		Limit: f.Clamped("limit", 0, 1, maxKVPage), KeysOnly: f.Bool("keysOnly", false), IncludeExpired: f.Bool("includeExpired", false),
+		Limit: f.Clamped("limit", 0, 1, maxPage), KeysOnly: f.Bool("keysOnly", false), IncludeExpired: f.Bool("includeExpired", false),
 	}
 	return page, f.Warnings(), f.Err()
 }
@@ -95,9 +95,9 @@ func keyText(f *wire.Fields, name string) string {
 	return f.Text(name)
 }
 
-// KVLost describes the failed precondition of a required operation, which rolled back its whole
+// Lost describes the failed precondition of a required operation, which rolled back its whole
 // batch.
-type KVLost struct {
+type Lost struct {
 	Known   bool // the other fields are set
 	Index   int
 	Reason  string
@@ -105,8 +105,8 @@ type KVLost struct {
 	Value   json.RawMessage
 }
 
-// AppendKVLost renders a KVLost as a response.
-func AppendKVLost(dst []byte, l KVLost) []byte {
+// AppendKVLost renders a Lost as a response.
+func AppendKVLost(dst []byte, l Lost) []byte {
 	dst = append(dst, `{"ok":false,"reason":"kv_precondition"`...)
 	if !l.Known {
 		return append(dst, '}')

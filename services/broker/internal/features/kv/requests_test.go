@@ -56,7 +56,7 @@ func TestInvalidSingleKeyBodyIsRejected(t *testing.T) {
 
 func TestListingOfKeys(t *testing.T) {
 	t.Parallel()
-	for body, want := range map[string]kv.KVPage{
+	for body, want := range map[string]kv.Page{
 		`{}`: {},
 		`{"namespace":"n","prefix":"p","after":"\u0061","limit":7,"keysOnly":true,"includeExpired":true}`: {
 			Namespace: "n", Prefix: "p", After: "a", Limit: 7, KeysOnly: true, IncludeExpired: true,
@@ -65,7 +65,7 @@ func TestListingOfKeys(t *testing.T) {
 		`{"limit":0}`: {Limit: 1}, `{"limit":-1e99}`: {Limit: 1}, `{"limit":1000}`: {Limit: 1000}, `{"limit":1001}`: {Limit: 1000},
 		`{"limit":1e999}`: {Limit: 1000}, `{"limit":2.0}`: {Limit: 2}, `{"Limit":"7","keys_only":"true"}`: {Limit: 7, KeysOnly: true},
 	} {
-		got, _, err := kv.ReadKVPage([]byte(body))
+		got, _, err := kv.ReadPage([]byte(body))
 		require.NoError(t, err, body)
 		require.Equal(t, want, got, body)
 	}
@@ -75,7 +75,7 @@ func TestListingOfKeys(t *testing.T) {
 		`{"after":"\ud800"}`: "after: holds an unpaired surrogate", `{"after":[]}`: "after: a string is allowed",
 		`{"limit":1,"limit":1}`: "given twice", `[]`: "an object is allowed", `{} 1`: "bytes follow", ``: "empty",
 	} {
-		_, _, err := kv.ReadKVPage([]byte(body))
+		_, _, err := kv.ReadPage([]byte(body))
 		require.ErrorContains(t, err, text, body)
 	}
 }
@@ -83,9 +83,9 @@ func TestListingOfKeys(t *testing.T) {
 func TestKeyResponsesAreRendered(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, `{"results":[1, 2]}`, string(wire.AppendResults(nil, []byte(`[1, 2]`))))
-	require.Equal(t, `{"ok":false,"reason":"kv_precondition"}`, string(kv.AppendKVLost(nil, kv.KVLost{})))
+	require.Equal(t, `{"ok":false,"reason":"kv_precondition"}`, string(kv.AppendKVLost(nil, kv.Lost{})))
 	require.Equal(t, `{"ok":false,"reason":"kv_precondition","failedIndex":3,"kvReason":"absent","version":0,"value":null}`,
-		string(kv.AppendKVLost(nil, kv.KVLost{Known: true, Index: 3, Reason: "absent"})))
+		string(kv.AppendKVLost(nil, kv.Lost{Known: true, Index: 3, Reason: "absent"})))
 	require.Equal(t, `{"ok":false,"reason":"kv_precondition","failedIndex":0,"kvReason":"version","version":9,"value":{"a": 1}}`,
-		string(kv.AppendKVLost(nil, kv.KVLost{Known: true, Reason: "version", Version: 9, Value: json.RawMessage(`{"a": 1}`)})))
+		string(kv.AppendKVLost(nil, kv.Lost{Known: true, Reason: "version", Version: 9, Value: json.RawMessage(`{"a": 1}`)})))
 }

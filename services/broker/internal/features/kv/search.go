@@ -33,7 +33,7 @@ type keyName struct {
 }
 
 // search lists the keys that contain p.Contains. It reads names first, and values only for the matches.
-func (s *Service) search(ctx context.Context, tenant uuid.UUID, p KVPage) (json.RawMessage, error) {
+func (s *Service) search(ctx context.Context, tenant uuid.UUID, p Page) (json.RawMessage, error) {
 	matches, deadline := entry.NameContains(p.Contains), time.Now().Add(searchTime)
 	out := keyPage[json.RawMessage]{Rows: []json.RawMessage{}}
 	names := p
@@ -64,7 +64,7 @@ func (s *Service) search(ctx context.Context, tenant uuid.UUID, p KVPage) (json.
 }
 
 // addKey adds the row of a key to out, unless the key has been deleted meanwhile.
-func (s *Service) addKey(ctx context.Context, tenant uuid.UUID, p KVPage, key string, out *keyPage[json.RawMessage]) error {
+func (s *Service) addKey(ctx context.Context, tenant uuid.UUID, p Page, key string, out *keyPage[json.RawMessage]) error {
 	p.Prefix, p.After, p.Limit = key, "", 1
 	page, err := listKeys[json.RawMessage](ctx, s, tenant, p)
 	if err != nil || len(page.Rows) == 0 {
@@ -80,7 +80,7 @@ func (s *Service) addKey(ctx context.Context, tenant uuid.UUID, p KVPage, key st
 	return nil
 }
 
-func listKeys[Row any](ctx context.Context, s *Service, tenant uuid.UUID, p KVPage) (page keyPage[Row], err error) {
+func listKeys[Row any](ctx context.Context, s *Service, tenant uuid.UUID, p Page) (page keyPage[Row], err error) {
 	doc, err := s.store.KVList(ctx, tenant, p)
 	if err != nil {
 		return page, err

@@ -21,7 +21,7 @@ type numberedKeys struct {
 	last int
 }
 
-func (n numberedKeys) KVList(_ context.Context, _ uuid.UUID, p kv.KVPage) (json.RawMessage, error) {
+func (n numberedKeys) KVList(_ context.Context, _ uuid.UUID, p kv.Page) (json.RawMessage, error) {
 	at, _ := strconv.Atoi(p.After) // 0 on the first page
 	var rows []map[string]string
 	for ; at < n.last && len(rows) < p.Limit; at++ {
@@ -36,7 +36,7 @@ func TestSearchExaminesALimitedNumberOfKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		search := func(keys int, after string) string {
 			s := newService(t, config.KV{}, numberedKeys{last: keys}, quotas{})
-			page, err := s.List(t.Context(), tenant, kv.KVPage{Namespace: "n", Contains: "absent", After: after})
+			page, err := s.List(t.Context(), tenant, kv.Page{Namespace: "n", Contains: "absent", After: after})
 			require.NoError(t, err)
 			return string(page)
 		}

@@ -24,7 +24,7 @@ import (
 type Store interface {
 	KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error)
 	KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error)
-	KVList(ctx context.Context, tenant uuid.UUID, p KVPage) (json.RawMessage, error)
+	KVList(ctx context.Context, tenant uuid.UUID, p Page) (json.RawMessage, error)
 	KVNamespaces(ctx context.Context, scope sqlcall.Scope) (json.RawMessage, error)
 }
 
@@ -66,7 +66,7 @@ func New(cfg config.KV, connections int, deps Deps) *Service {
 // write that failed and rolled the call back.
 type Outcome struct {
 	Results json.RawMessage // a JSON array
-	Lost    *KVLost
+	Lost    *Lost
 }
 
 // noResults is the response to an empty array of operations.
@@ -134,7 +134,7 @@ func (s *Service) settle(d Demand, results json.RawMessage, err error) (Outcome,
 	var lost *store.KVPreconditionError
 	switch {
 	case errors.As(err, &lost):
-		return Outcome{Lost: &KVLost{Known: lost.Known, Index: lost.Index, Reason: lost.Reason, Version: lost.Version, Value: lost.Value}}, nil
+		return Outcome{Lost: &Lost{Known: lost.Known, Index: lost.Index, Reason: lost.Reason, Version: lost.Version, Value: lost.Value}}, nil
 	case err != nil:
 		return Outcome{}, rejection(err)
 	case len(results) == 0 || string(results) == "null":
@@ -146,7 +146,7 @@ func (s *Service) settle(d Demand, results json.RawMessage, err error) (Outcome,
 }
 
 // List returns one page of a namespace for the console. It counts as one read.
-func (s *Service) List(ctx context.Context, tenant uuid.UUID, p KVPage) (json.RawMessage, error) {
+func (s *Service) List(ctx context.Context, tenant uuid.UUID, p Page) (json.RawMessage, error) {
 	if p.Limit > s.cfg.PrefixLimit || p.Limit == 0 && s.cfg.PrefixLimit < pageDefault {
 		p.Limit = s.cfg.PrefixLimit
 	}

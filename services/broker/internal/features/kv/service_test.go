@@ -37,7 +37,7 @@ var tenant = store.DefaultTenant()
 type fakeStore struct {
 	err  error
 	ops  string
-	page kv.KVPage
+	page kv.Page
 }
 
 func (f *fakeStore) KVApply(_ context.Context, _ uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
@@ -49,7 +49,7 @@ func (f *fakeStore) KVTogether(ctx context.Context, tenant uuid.UUID, ops json.R
 	return f.KVApply(ctx, tenant, ops)
 }
 
-func (f *fakeStore) KVList(_ context.Context, _ uuid.UUID, p kv.KVPage) (json.RawMessage, error) {
+func (f *fakeStore) KVList(_ context.Context, _ uuid.UUID, p kv.Page) (json.RawMessage, error) {
 	f.page = p
 	return json.RawMessage(`{}`), f.err
 }
@@ -216,7 +216,7 @@ func TestPagesAreClampedToTheLimit(t *testing.T) {
 		require.Equal(t, "["+tc[1]+"]", f.ops)
 	}
 	for requested, want := range map[int]int{0: 50, 50: 50, 51: 50, 7: 7} {
-		_, err := s.List(t.Context(), tenant, kv.KVPage{Namespace: "n", Limit: requested})
+		_, err := s.List(t.Context(), tenant, kv.Page{Namespace: "n", Limit: requested})
 		require.NoError(t, err)
 		require.Equal(t, want, f.page.Limit)
 	}

@@ -59,7 +59,7 @@ func noWriteApplied(text []byte) (none bool) {
 
 // KVList returns one page of a namespace for the console (kv_list_v1). A malformed namespace
 // returns *KVRequestError.
-func (d Database) KVList(ctx context.Context, tenant uuid.UUID, p KVPage) (json.RawMessage, error) {
+func (d Database) KVList(ctx context.Context, tenant uuid.UUID, p Page) (json.RawMessage, error) {
 	var limit *int
 	if p.Limit != 0 {
 		limit = &p.Limit

@@ -92,7 +92,7 @@ func scanSQSReceived(rows pgx.Rows, requests int) (out ReceiveResult, err error)
 			return nil
 		}
 		if partition.Valid || pid != previous { // a missing segment must not be taken for that of another partition
-			segment = &ClaimedSegment{store.Segment{base.Int64, end.Int64, created.Time, blob}, partition.String, sequence.Int64, size.Int64}
+			segment = &ClaimedSegment{store.Segment{Base: base.Int64, End: end.Int64, CreatedAt: created.Time, Blob: blob}, partition.String, sequence.Int64, size.Int64}
 		}
 		previous = pid
 		lists[request.Int32] = append(lists[request.Int32], ClaimedMessage{Handle{pid.Bytes, offset.Int64, token.Int64, count.Int32}, at.Time, segment})
