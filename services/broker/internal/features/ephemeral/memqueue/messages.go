@@ -42,7 +42,7 @@ type EphemeralMessage struct {
 	Partition string
 	Sequence  uint64
 	Attempts  int
-	Payload   []byte // an element of EphemeralPush.Payloads
+	Payload   []byte // one of the payloads of a push
 }
 
 // Size returns an upper bound of the rendered size of the message. The partition appears twice, and
