@@ -38,7 +38,7 @@ func benchmarkPop(b *testing.B, messages, size int) {
 	req.Encoder = payloads{}
 	b.ReportAllocs()
 	for b.Loop() {
-		s.store.claims, s.store.calls = append(s.store.claims[:0], c), s.store.calls[:0]
+		s.store.only(c)
 		popped, err := s.svc.Pop(b.Context(), req)
 		require.NoError(b, err)
 		require.NotNil(b, popped)
@@ -75,7 +75,7 @@ func TestEncodingAllocatesNothingForAMessage(t *testing.T) {
 		req := wildcard(query(false, 0))
 		req.Encoder = payloads{}
 		return testing.AllocsPerRun(20, func() {
-			b.store.claims, b.store.calls = append(b.store.claims[:0], c), b.store.calls[:0]
+			b.store.only(c)
 			_, err := b.svc.Pop(t.Context(), req)
 			require.NoError(t, err)
 		})
@@ -84,4 +84,11 @@ func TestEncodingAllocatesNothingForAMessage(t *testing.T) {
 	require.Less(t, few, 50.0)
 	require.Less(t, count(1000, 1000)-few, 100.0)
 	require.Less(t, count(1000, 10)-few, 500.0)
+}
+
+// only makes c the next claim, and forgets the calls. It allocates nothing after the first time.
+func (f *fakeStore) only(c []store.Popped) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.claims, f.calls = append(f.claims[:0], c), f.calls[:0]
 }

@@ -142,17 +142,15 @@ func (f *fakeStore) total() int {
 	return len(f.calls)
 }
 
-// count returns how often a method was called.
-func (f *fakeStore) count(name string) (n int) {
+// callsOf returns the calls of some methods. The hot list adds others in the background.
+func (f *fakeStore) callsOf(names ...string) []call {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, c := range f.calls {
-		if c.name == name {
-			n++
-		}
-	}
-	return n
+	return slices.DeleteFunc(slices.Clone(f.calls), func(c call) bool { return !slices.Contains(names, c.name) })
 }
+
+// count returns how often a method was called.
+func (f *fakeStore) count(name string) int { return len(f.callsOf(name)) }
 
 func (f *fakeStore) PopWildcard(_ context.Context, queue string, p store.Pop) (store.PopResult, error) {
 	if f.onSearch != nil {

@@ -42,13 +42,8 @@ func TestAWaitingPopRepeatsARegistrationThatFailed(t *testing.T) {
 		b.store.missUntil(end, func() store.PopMiss { return store.PopMiss{Unregistered: true} })
 		_, err := b.svc.Pop(t.Context(), wildcard(query(true, 500*time.Millisecond)))
 		require.NoError(t, err)
-		var last time.Time
-		for _, c := range b.store.calls {
-			if c.name == "wildcard" {
-				last = c.at
-			}
-		}
-		require.WithinRange(t, last, end, end.Add(50*time.Millisecond))
+		calls := b.store.callsOf("wildcard")
+		require.WithinRange(t, calls[len(calls)-1].at, end, end.Add(50*time.Millisecond))
 	})
 }
 

@@ -162,8 +162,10 @@ func TestHugeBatchesAreCutToTheResponseLimit(t *testing.T) {
 		q.Group = group
 		_, err := b.svc.Pop(t.Context(), wildcard(q))
 		require.NoError(t, err)
-		queried := b.store.calls[len(b.store.calls)-1].args.Budget
-		require.LessOrEqual(t, int64(queried*(400+len(group)))+b.store.calls[len(b.store.calls)-1].args.MaxBytes, int64(16<<20))
+		calls := b.store.callsOf("wildcard")
+		args := calls[len(calls)-1].args
+		queried := args.Budget
+		require.LessOrEqual(t, int64(queried*(400+len(group)))+args.MaxBytes, int64(16<<20))
 		require.Greater(t, queried, 5_000)
 	}
 }
@@ -193,7 +195,7 @@ func TestResultHasTheMessagesOfEveryClaimedPartition(t *testing.T) {
 	worker, err := uuid.Parse(r.LeaseID)
 	require.NoError(t, err)
 	require.Equal(t, uuid.Version(7), worker.Version())
-	require.Equal(t, r.LeaseID, b.store.calls[0].args.Worker)
+	require.Equal(t, r.LeaseID, b.store.callsOf("wildcard")[0].args.Worker)
 
 	partition, ok := b.partitions.Get(two.PartitionID)
 	require.True(t, ok, "an ack can wake this partition")
@@ -209,7 +211,7 @@ func TestAutoAckHasNoLease(t *testing.T) {
 	popped, err := b.svc.Pop(t.Context(), wildcard(q))
 	require.NoError(t, err)
 	require.Empty(t, popped.LeaseID)
-	require.True(t, b.store.calls[0].args.AutoAck)
+	require.True(t, b.store.callsOf("wildcard")[0].args.AutoAck)
 }
 
 func TestRoutesPassTheirScope(t *testing.T) {
@@ -225,10 +227,11 @@ func TestRoutesPassTheirScope(t *testing.T) {
 		_, err := b.svc.Pop(t.Context(), req)
 		require.NoError(t, err)
 	}
-	require.Equal(t, "wildcard", b.store.calls[0].name)
-	require.Equal(t, []string{"specific", "q", "p"}, []string{b.store.calls[1].name, b.store.calls[1].queue, b.store.calls[1].partition})
-	require.Equal(t, []string{"discover", "ns", "task"}, []string{b.store.calls[2].name, b.store.calls[2].queue, b.store.calls[2].partition})
-	args := b.store.calls[0].args
+	calls := b.store.callsOf("wildcard", "specific", "discover")
+	require.Equal(t, "wildcard", calls[0].name)
+	require.Equal(t, []string{"specific", "q", "p"}, []string{calls[1].name, calls[1].queue, calls[1].partition})
+	require.Equal(t, []string{"discover", "ns", "task"}, []string{calls[2].name, calls[2].queue, calls[2].partition})
+	args := calls[0].args
 	require.Positive(t, args.MaxBytes)
 	args.Worker, args.MaxBytes = "", 0
 	require.Equal(t, store.Pop{

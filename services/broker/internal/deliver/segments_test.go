@@ -41,10 +41,8 @@ func (b *fixture) one(t testing.TB, whole store.Popped, at int, sent bool) (data
 	popped, err := b.svc.Pop(t.Context(), deliver.Request{
 		Tenant: tenant, Route: deliver.Specific, Queue: "q", Partition: whole.Partition, Query: q,
 	})
-	for _, c := range b.store.calls {
-		if c.name == "specific" {
-			known = c.args.Known
-		}
+	for _, c := range b.store.callsOf("specific") {
+		known = c.args.Known
 	}
 	if err != nil {
 		return "", known, err

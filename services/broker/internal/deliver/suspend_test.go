@@ -32,7 +32,7 @@ func TestSuspendedPopsReturnEmptyWithoutAQuery(t *testing.T) {
 				b := setup(t, config.Flow{})
 				b.svc.Maintenance = func() bool { return true }
 				b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
-				before := len(b.store.calls)
+				before := b.store.total()
 				for _, wait := range []bool{true, false} {
 					own := req
 					own.Query.Wait = wait
@@ -41,7 +41,7 @@ func TestSuspendedPopsReturnEmptyWithoutAQuery(t *testing.T) {
 					require.Nil(t, a.popped)
 					require.Zero(t, a.took)
 				}
-				require.Len(t, b.store.calls, before)
+				require.Equal(t, before, b.store.total())
 				require.Zero(t, b.svc.Waiting())
 			})
 		})

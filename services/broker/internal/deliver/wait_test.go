@@ -341,10 +341,8 @@ func TestNowMeansTheDatabaseTimeOfTheFirstAttempt(t *testing.T) {
 		require.NoError(t, (<-b.start(t.Context(), req)).err)
 		synctest.Wait()
 		var starts []string
-		for _, c := range b.store.calls {
-			if c.name == "specific" {
-				starts = append(starts, c.args.SubFrom)
-			}
+		for _, c := range b.store.callsOf("specific") {
+			starts = append(starts, c.args.SubFrom)
 		}
 		require.Equal(t, []string{"now", first, first}, starts[:3])
 	})
