@@ -58,7 +58,8 @@ test("the overview shows three findings of a kind, and the others on request", a
   await expect(verdict).toContainText("4 findings");
   await expect(verdict.getByRole("listitem")).toContainText([/“Redrive”/, /“Redrive”/, /“Redrive”/, /^Tip/]);
   await verdict.getByRole("button", { name: "Show 1 more" }).click();
-  await expect(verdict.getByRole("link")).toHaveText([...doctor().findings.map(({ problem }) => problem), /without any delay/]);
+  await expect(verdict.getByRole("link")).toHaveText(doctor().findings.map(({ problem }) => problem));
+  await expect(verdict.getByRole("link").last()).toContainText("without any delay");
 });
 
 test("advice names buttons instead of commands and routes", async ({ page }) => {
