@@ -63,7 +63,7 @@ PLAINTEXT_TESTS := WithoutAKey WithoutTheKey ADumpHolds ADeletedQueueEncrypts Wa
 	OptionsWithoutEffect TestQueueStatusDetail TestMessageDetail ListedMessageHasItsKeys TestDeadLetterRow DeadLetterTakesAnyPayload \
 	NumbersDoNotExpandInDeadLetters RowsOfEarlierReleases FailingManyPartitions FetchKeepsItsByteLimits PopReplyStaysUnder16MiB \
 	ALongErrorIsShortened TestRedriveFilters OneCauseIsListed ALockedOrBadPartitionDoesNotFailTheOtherAcks \
-	ConfigureEchoes SpoolDuringMaintenance DeadLetterWithManyValues TestTraces$$
+	TheFormerActiveFlags ConfigureEchoes SpoolDuringMaintenance DeadLetterWithManyValues TestTraces$$
 PLAINTEXT_PATTERN := $(subst $() ,|,$(PLAINTEXT_TESTS))
 
 # The pattern skips the tags of Go modules, such as pkg/client/v1.2.3.

@@ -137,8 +137,7 @@ func TestLateFailureAfterSQLAck(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 2, "")
 	m := p.Messages[1]
-	_, err := b.DB.Pool.Exec(t.Context(), `SELECT queen.ack($1, $2, $3, 1)`, m.PartitionID, m.ConsumerGroup, m.LeaseID)
-	require.NoError(t, err)
+	b.DB.ExecAsApplication(t, `SELECT queen.ack('`+m.PartitionID+`', '`+m.ConsumerGroup+`', '`+m.LeaseID+`', 1)`)
 	for _, m := range p.Messages {
 		ackResultOf(t, b, "ack", m, object{"status": "failed"})
 	}

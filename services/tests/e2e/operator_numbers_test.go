@@ -73,7 +73,8 @@ func TestPushRatesCountWhatASweeperStoresOnce(t *testing.T) {
 
 func TestFindingsNameABackupAndNeverAdviseEndingIt(t *testing.T) {
 	t.Parallel()
-	b := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true, Owner: true})
+	// Only the default tenant sees the findings about PostgreSQL.
+	b := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true, Owner: true, Env: []string{"JWT_ENABLED=false"}})
 	dump, err := b.DB.Pool.Begin(t.Context())
 	require.NoError(t, err)
 	defer func() { _ = dump.Rollback(t.Context()) }()
