@@ -57,17 +57,6 @@ func TestLongDelaysEndWithinTheRetentionPeriod(t *testing.T) {
 	require.ErrorContains(t, err, "QUEEN_SQS_LONG_DELAYS")
 }
 
-func TestACallOfSNSIsToldSo(t *testing.T) {
-	t.Parallel()
-	for _, c := range []*client{shared(t).api, start(t, options{NoKeys: true}).api} {
-		for _, body := range []string{"Action=Publish&Message=m", "Action=ListTopics", "Action=AddPermission&Version=2010-03-31"} {
-			res := c.signed(t, c.form(t, "/", body))
-			require.Equal(t, "InvalidAction", res.code(t))
-			require.Contains(t, res.String(), "Amazon SNS")
-		}
-	}
-}
-
 // While a slow send is in the database, the others gather in one transaction.
 func TestARequestThatTheDatabaseRejectsFailsAlone(t *testing.T) {
 	t.Parallel()

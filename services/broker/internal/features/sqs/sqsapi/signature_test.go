@@ -98,6 +98,7 @@ func TestAChangedRequestIsRejected(t *testing.T) {
 		"no blank":        {"200", edit(", ", ",")},
 		"body":            {mismatch, func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader(`{"QueueUrl":"x"}`)) }},
 		"action":          {mismatch, func(r *http.Request) { r.Header.Set("X-Amz-Target", "AmazonSQS.DeleteQueue") }},
+		"signed header":   {mismatch, func(r *http.Request) { r.Header.Set("X-Note", "other") }},
 		"host":            {mismatch, func(r *http.Request) { r.Host = "localhost" }},
 		"path":            {mismatch, func(r *http.Request) { r.URL.Path = "/x" }},
 		"query":           {mismatch, func(r *http.Request) { r.URL.RawQuery = "a=b;c" }},
@@ -107,13 +108,17 @@ func TestAChangedRequestIsRejected(t *testing.T) {
 		"no signature":    {"403 MissingAuthenticationToken", func(r *http.Request) { r.Header.Del("Authorization") }},
 		"no date":         {incomplete, func(r *http.Request) { r.Header.Del("X-Amz-Date") }},
 		"algorithm":       {incomplete, edit("AWS4-HMAC-SHA256", "Bearer")},
+		"only a key":      {incomplete, func(r *http.Request) { r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=app") }},
 		"short scope":     {incomplete, edit("/us-east-1", "")},
 		"unsigned host":   {incomplete, edit("host;", "")},
 		"unsigned action": {incomplete, edit(";x-amz-target", "")},
 		"repeated header": {incomplete, edit("host;", "host;Host;")},
 	} {
-		r := f.signed(jsonRequest("PurgeQueue", `{"QueueUrl":"q"}`))
-		tc.change(r)
+		const body = `{"QueueUrl":"q"}`
+		r := jsonRequest("PurgeQueue", body)
+		r.Header.Set("X-Amz-Content-Sha256", fmt.Sprintf("%x", sha256.Sum256([]byte(body)))) // which must not stand in for the body
+		r.Header["X-Note"] = []string{"several   blanks", "repeated"}
+		tc.change(f.signed(r))
 		require.Equal(t, tc.outcome, f.do(r).outcome(), name)
 		require.Equal(t, tc.outcome == "200", f.engine.called != nil, name)
 	}
@@ -136,6 +141,19 @@ func TestSignaturesExpire(t *testing.T) {
 			require.Equal(t, tc.want, f.do(f.presigned(fmt.Sprint("/?Action=ListQueues&X-Amz-Expires=", tc.expires), ago(tc.age))).outcome(), tc)
 		}
 	})
+}
+
+func TestACallOfSNSIsToldSo(t *testing.T) {
+	t.Parallel()
+	for _, f := range []*fixture{setupWithKey(t), setup(t)} {
+		for _, service := range []string{"sqs", "sns"} {
+			for _, body := range []string{"Action=Publish&Message=m", "Action=ListTopics", "Action=AddPermission&Version=2010-03-31"} {
+				res := f.do(f.signedAt(formRequest("/", body), time.Now(), service, "us-east-1"))
+				require.Equal(t, "400 InvalidAction", res.outcome(), body)
+				require.Contains(t, res.body, "Amazon SNS")
+			}
+		}
+	}
 }
 
 func FuzzSignaturesOfTheSDKAreAccepted(f *testing.F) {
