@@ -77,7 +77,7 @@ func TestEncryptedQueuesStoreNoPlainText(t *testing.T) { //nolint:tparallel // t
 
 func TestEncryptionReadsBackAsOnOnlyIfItIs(t *testing.T) {
 	t.Parallel()
-	keyless, s := start(t, options{}), start(t, options{Encryption: true})
+	keyless, s := shared(t), start(t, options{Encryption: true})
 	for _, asked := range []attrs{{"SqsManagedSseEnabled": "true"}, {"KmsMasterKeyId": "alias/any"}} {
 		requireOff := func(q queue) {
 			got := q.attributes(t)

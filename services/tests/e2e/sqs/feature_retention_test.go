@@ -45,9 +45,19 @@ func TestRetention(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{})
 	harness.StartMaintainer(t, s.DB)
-	t.Run("keeps an open message between deleted ones", func(t *testing.T) { t.Parallel(); s.retentionKeepsOpenMessages(t) })
-	t.Run("removes expired messages in every state", func(t *testing.T) { t.Parallel(); s.retentionRemovesExpiredMessages(t) })
-	t.Run("lets a FIFO group go on", func(t *testing.T) { t.Parallel(); s.retentionUnblocksAGroup(t) })
+	for name, test := range map[string]func(*testing.T){
+		"keeps an open message between deleted ones":       s.retentionKeepsOpenMessages,
+		"removes expired messages in every state":          s.retentionRemovesExpiredMessages,
+		"lets a FIFO group go on":                          s.retentionUnblocksAGroup,
+		"has the period that the queue reports":            s.retentionIsWhatTheQueueReports,
+		"deletes no history of an adopted queue":           s.retentionKeepsAdoptedHistory,
+		"deletes nothing that a native group has not read": s.retentionWaitsForNativeGroups,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t)
+		})
+	}
 }
 
 func (s *stack) retentionKeepsOpenMessages(t *testing.T) {
@@ -111,10 +121,7 @@ func (s *stack) backdateWithQueue(t *testing.T, q queue, by time.Duration) {
 		WHERE queue_id = (SELECT id FROM queen.queues WHERE name = $1)`, q.name, by)
 }
 
-func TestAQueueHasTheRetentionThatItReports(t *testing.T) {
-	t.Parallel()
-	s := start(t, options{})
-	harness.StartMaintainer(t, s.DB)
+func (s *stack) retentionIsWhatTheQueueReports(t *testing.T) {
 	for name, c := range map[string]struct {
 		before, after string // native options; without the first, CreateQueue makes the queue
 		named         attrs
@@ -209,10 +216,7 @@ func TestAdoptionGivesARetentionOnlyToAnUnusedQueue(t *testing.T) {
 	}
 }
 
-func TestThePeriodOfAnAdoptedQueueDeletesNoHistory(t *testing.T) {
-	t.Parallel()
-	s := start(t, options{})
-	harness.StartMaintainer(t, s.DB)
+func (s *stack) retentionKeepsAdoptedHistory(t *testing.T) {
 	name := uniqueName()
 	s.PushEach(t, name, "p", 2)
 	q, made := s.api.create(t, name, attrs{"MessageRetentionPeriod": "60"}), s.api.create(t, uniqueName(), attrs{"MessageRetentionPeriod": "60"})
@@ -227,10 +231,7 @@ func TestThePeriodOfAnAdoptedQueueDeletesNoHistory(t *testing.T) {
 	require.Len(t, s.Pop(t, name, "consumerGroup=audit").Messages, 2)
 }
 
-func TestAdoptionDeletesNothingThatANativeGroupHasNotRead(t *testing.T) {
-	t.Parallel()
-	s := start(t, options{})
-	harness.StartMaintainer(t, s.DB)
+func (s *stack) retentionWaitsForNativeGroups(t *testing.T) {
 	for _, native := range []string{`{}`, `{"retentionEnabled":true,"retentionSeconds":2592000,"completedRetentionSeconds":60}`} {
 		t.Run(native, func(t *testing.T) {
 			t.Parallel()

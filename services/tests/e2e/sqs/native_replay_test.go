@@ -11,7 +11,7 @@ import (
 
 func TestSQSConsumersDoNotGetAReplayForANativeGroup(t *testing.T) {
 	t.Parallel()
-	s := start(t, options{})
+	s := shared(t)
 	for _, q := range []queue{s.api.standard(t, nil), s.api.fifo(t, nil)} {
 		s.PushTogether(t, q.name, "p", 1)
 		s.AckOK(t, "native", s.Pop(t, q.name, "consumerGroup=native&subscriptionMode=all&wait=true").Acks("dlq")...)
@@ -38,7 +38,7 @@ func TestSQSConsumersDoNotGetAReplayForANativeGroup(t *testing.T) {
 
 func TestNativeGroupsDoNotGetWhatAMoveTaskReturns(t *testing.T) {
 	t.Parallel()
-	s := start(t, options{})
+	s := shared(t)
 	dead, bodies := s.api.standard(t, nil), numbered("", 20)
 	source := dead.newSource(t, bodies...)
 	dead.startMove(t, sqs.StartMessageMoveTaskInput{})
