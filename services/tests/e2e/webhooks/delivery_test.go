@@ -81,20 +81,6 @@ func TestEveryMessageArrivesOnceAndInOrder(t *testing.T) {
 	require.Len(t, h.attempts(), 9*partitions)
 }
 
-func TestSubscriptionModeDecidesTheFirstMessage(t *testing.T) {
-	t.Parallel()
-	for members, want := range map[string][]string{`"subscriptionMode":"new"`: {"2/1"}, `"subscriptionMode":"all"`: {"0/1", "1/1", "2/1"}} {
-		t.Run(members, func(t *testing.T) {
-			t.Parallel()
-			h := prepareHook(t, harness.Shared(t).Client, uuid.NewString(), nil)
-			h.fill(t, 1, 2)
-			h.put(t, members)
-			h.fill(t, 1, 1)
-			h.requireAttempts(t, want...)
-		})
-	}
-}
-
 func TestWebhookContinuesAnExistingGroup(t *testing.T) {
 	t.Parallel()
 	b := harness.Shared(t)

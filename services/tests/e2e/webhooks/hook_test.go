@@ -122,14 +122,19 @@ func (h *hook) requireAttempts(t *testing.T, want ...string) {
 	require.Equal(t, want, h.attempts())
 }
 
-// requireSigned computes the signature without the library that the broker uses.
-func (h *hook) requireSigned(t *testing.T, d harness.Delivery) {
+// signature signs a request without the library that the broker uses.
+func signature(t *testing.T, secret string, d harness.Delivery) string {
 	t.Helper()
-	key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(h.secret, "whsec_"))
+	key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, "whsec_"))
 	require.NoError(t, err)
 	mac := hmac.New(sha256.New, key)
 	mac.Write([]byte(d.Header.Get("Webhook-Id") + "." + d.Header.Get("Webhook-Timestamp") + "." + d.Body))
-	require.Equal(t, "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)), d.Header.Get("Webhook-Signature"))
+	return "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
+}
+
+func (h *hook) requireSigned(t *testing.T, d harness.Delivery) {
+	t.Helper()
+	require.Equal(t, signature(t, h.secret, d), d.Header.Get("Webhook-Signature"))
 }
 
 func requireOK(t *testing.T, res harness.Response) harness.Response {

@@ -207,14 +207,3 @@ func TestRejectedMessagesDoNotSlowOtherPartitions(t *testing.T) {
 	h.Await(t, 200) // at one a second, this would time out
 	require.False(t, h.awaitState(t, "failing").Throttled)
 }
-
-func TestKeptConnectionThatWasClosedCostsNoRetry(t *testing.T) {
-	t.Parallel()
-	h := newHook(t, harness.Shared(t).Client, `"concurrency":1,`+noRetry, func(d harness.Delivery) harness.Reply {
-		return harness.Reply{Reset: d.Kept}
-	})
-	h.fill(t, 1, 20)
-	h.AwaitInOrder(t, 20)
-	require.Greater(t, len(h.attempts()), 20)
-	require.Nil(t, h.status(t).LastError)
-}

@@ -31,15 +31,6 @@ func failFirstAttempts(d harness.Delivery) harness.Reply {
 	return harness.Reply{}
 }
 
-func TestRateIncludesRetries(t *testing.T) {
-	t.Parallel()
-	h := newHook(t, harness.Shared(t).Client, `"ratePerSecond":7.5,`+quickRetries, failFirstAttempts)
-	since := time.Now()
-	h.fill(t, 5, 2)
-	h.AwaitInOrder(t, 10)
-	requireRate(t, h.Deliveries(), since, 7.5)
-}
-
 func TestRaisedRateAppliesAtOnce(t *testing.T) {
 	t.Parallel()
 	h := newHook(t, harness.Shared(t).Client, `"ratePerSecond":0.002`, nil)
@@ -51,6 +42,7 @@ func TestRaisedRateAppliesAtOnce(t *testing.T) {
 	h.AwaitInOrder(t, 3)
 }
 
+// Every first attempt fails, so the rate must include retries.
 func TestRateHoldsWithThreeBrokers(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)

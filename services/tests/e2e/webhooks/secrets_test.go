@@ -1,9 +1,7 @@
 package webhooks_test
 
 import (
-	"crypto/hmac"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
 	"net/http"
@@ -25,11 +23,7 @@ func (h *hook) requireSigners(t *testing.T, secrets ...string) {
 	d := h.sendTest(t)
 	var want []string
 	for _, secret := range secrets {
-		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, "whsec_"))
-		require.NoError(t, err)
-		mac := hmac.New(sha256.New, key)
-		fmt.Fprintf(mac, "%s.%s.%s", d.Header.Get("Webhook-Id"), d.Header.Get("Webhook-Timestamp"), d.Body)
-		want = append(want, "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
+		want = append(want, signature(t, secret, d))
 	}
 	require.ElementsMatch(t, want, strings.Fields(d.Header.Get("Webhook-Signature")))
 }
