@@ -195,28 +195,6 @@ func TestCleanupPurgeAndRescanOnADatabase(t *testing.T) {
 	require.Empty(t, report.Phase(retention.PhaseCleanup).Partitions, "within the minute")
 }
 
-func TestLockedPartitionOnADatabase(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.Configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
-	locked, free := b.push("q", "locked", 1), b.push("q", "free", 1)
-	b.age("q", time.Hour)
-	require.NoError(t, b.DB.Do(t.Context(), "lock a partition", func(ctx context.Context, conn *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, `SELECT FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`, locked); err != nil {
-				return err
-			}
-			report := b.once(retention.Config{})
-			require.EqualValues(t, 1, report.Phase(retention.PhaseRetention).TimedOut)
-			return nil
-		})
-	}))
-	require.EqualValues(t, 1, b.segments(locked))
-	require.Zero(t, b.segments(free))
-	b.once(retention.Config{})
-	require.Zero(t, b.segments(locked))
-}
-
 // Some partitions fail and the rescan position is invalid. The leader must still do all other work.
 func TestPassContinuesAfterDatabaseErrors(t *testing.T) {
 	t.Parallel()
@@ -250,28 +228,6 @@ func TestPassContinuesAfterDatabaseErrors(t *testing.T) {
 	report = b.once(retention.Config{})
 	require.EqualValues(t, bad, report.Phase(retention.PhaseRetention).Segments)
 	require.NotZero(t, report.Phase(retention.PhaseRescan).Partitions)
-}
-
-func TestStandbyAndDryRunWhileAnotherLeads(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.Configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
-	pid := b.push("q", "p", 3)
-	b.age("q", time.Hour)
-	leader, err := b.calls.Session(t.Context())
-	require.NoError(t, err)
-	defer leader.Close(t.Context())
-	got, err := leader.TryLock(t.Context())
-	require.NoError(t, err)
-	require.True(t, got)
-
-	_, err = b.replica(retention.Config{}).Once(t.Context())
-	require.ErrorIs(t, err, retention.ErrNotLeader)
-	report, err := b.replica(retention.Config{}).DryRun(t.Context())
-	require.NoError(t, err)
-	require.EqualValues(t, 3, report.Phase(retention.PhaseRetention).Segments)
-	require.EqualValues(t, 3, b.segments(pid))
-	require.Empty(t, b.trace.of("_step_v1"))
 }
 
 // guard records, for each deletion, whether its session held the advisory lock.

@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -58,16 +59,8 @@ func TestEvictionRunsAreLoggedWithTheNextPass(t *testing.T) {
 func TestStandbyMakesNoEvictionRuns(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.addPartitions(b.queue(fakeQueue{maxWait: 10 * time.Second}), 1, 1, 8*time.Second)
-		go func() {
-			time.Sleep(time.Second)
-			b.db.mu.Lock()
-			b.db.holder = &fakeSession{db: b.db}
-			b.db.mu.Unlock()
-			time.Sleep(10 * time.Second)
-			b.db.mu.Lock()
-			b.db.holder = nil
-			b.db.mu.Unlock()
-		}()
+		b.after(time.Second, func() { b.db.holder = &fakeSession{db: b.db} })
+		b.after(11*time.Second, func() { b.db.holder = nil })
 		b.run(13 * time.Second)
 		require.Equal(t, []time.Duration{0, 2*time.Second + evictionSlack, 5 * time.Second, 10 * time.Second}, since(b.began, b.db.named("TryLock")))
 	})
@@ -161,11 +154,8 @@ func TestEvictionThatFailsIsTriedAgainWithinFiveSeconds(t *testing.T) {
 		l := b.addPartitions(q, 1, 1, 11*time.Second)[0]
 		l.broken = errBroken
 		b.run(59 * time.Second)
-		steps := since(b.began, b.db.named("EvictStep"))
-		require.LessOrEqual(t, len(steps), 15)
-		for i := range steps[1:] {
-			require.LessOrEqual(t, steps[i+1]-steps[i], EvictRecheckMax+EvictPause)
-		}
+		require.LessOrEqual(t, len(b.db.named("EvictStep")), 15)
+		require.LessOrEqual(t, slices.Max(b.waits("EvictStep")), EvictRecheckMax+EvictPause)
 		require.Len(t, b.logged("level=ERROR"), 2)
 		require.LessOrEqual(t, len(b.db.named("TryLock")), 60+12, "at most one turn a second")
 	})

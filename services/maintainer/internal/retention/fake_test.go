@@ -644,6 +644,12 @@ func bubble(t *testing.T, cfg Config, test func(t *testing.T, b *fixture)) {
 	})
 }
 
+// bubbleCase is bubble in a subtest.
+func bubbleCase(t *testing.T, name string, cfg Config, test func(t *testing.T, b *fixture)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { bubble(t, cfg, test) })
+}
+
 func newReplica(t *testing.T, cfg Config, db *database, log *slog.Logger) *Retention {
 	t.Helper()
 	return newRetention(OrDefaults(t, cfg), Deps{Log: log, Meter: noop.Meter{}}, db.open, db.ledLatest)
@@ -656,6 +662,37 @@ func (b *fixture) run(d time.Duration) {
 	defer cancel()
 	require.NoError(b.t, b.Run(ctx))
 	require.False(b.t, b.db.locked(), "the lock was kept")
+}
+
+// must requires that a pass has succeeded.
+func (b *fixture) must(report Report, err error) Report {
+	b.t.Helper()
+	require.NoError(b.t, err)
+	return report
+}
+
+// once runs a single pass, which must succeed.
+func (b *fixture) once() Report {
+	b.t.Helper()
+	return b.must(b.Once(b.t.Context()))
+}
+
+// after changes the database under its lock when the duration d has passed.
+func (b *fixture) after(d time.Duration, change func()) {
+	time.AfterFunc(d, func() {
+		b.db.mu.Lock()
+		defer b.db.mu.Unlock()
+		change()
+	})
+}
+
+// waits returns the times between the calls with this name.
+func (b *fixture) waits(name string) (out []time.Duration) {
+	calls := b.db.named(name)
+	for i := range calls[1:] {
+		out = append(out, calls[i+1].at.Sub(calls[i].at))
+	}
+	return out
 }
 
 func (b *fixture) queue(q fakeQueue) *fakeQueue {

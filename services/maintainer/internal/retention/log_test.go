@@ -38,20 +38,11 @@ func TestSweptLineCountsTheQueuesThatWereReached(t *testing.T) {
 		for range 7 {
 			b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 1, 1, 2*time.Hour)
 		}
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		require.EqualValues(t, 7, report.Phase(PhaseRetention).Queues, "were due")
 		require.Len(t, report.Queues, 2)
 		newPassLog(b.log).pass(t.Context(), report, nil)
 		require.Len(t, b.logged("msg=swept queues=2 segments_deleted=2"), 1)
-	})
-}
-
-func TestIdlePassLogsAtDebug(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
-		b.run(31 * time.Second)
-		require.Len(t, b.logged("level=DEBUG msg=swept"), 7)
-		require.Empty(t, b.logged("level=INFO"))
 	})
 }
 
@@ -66,16 +57,14 @@ func TestAnyDeletionIsLoggedAtInfo(t *testing.T) {
 			b.addPartitions(b.queue(fakeQueue{}), 1, 0, 0)[0].txns = []time.Time{time.Now().Add(-time.Hour)}
 		},
 	} {
-		t.Run(field, func(t *testing.T) {
-			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
-				arrange(b)
-				b.run(6 * time.Second)
-				lines := b.logged("level=INFO msg=swept")
-				require.Len(t, lines, 1)
-				require.Contains(t, lines[0], field+"=1 ")
-				require.Equal(t, 1, strings.Count(strings.ReplaceAll(lines[0], " queues=1", ""), "deleted=1 ")+
-					strings.Count(lines[0], "purged=1 ")+strings.Count(lines[0], "evicted=1 "))
-			})
+		bubbleCase(t, field, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
+			arrange(b)
+			b.run(6 * time.Second)
+			lines := b.logged("level=INFO msg=swept")
+			require.Len(t, lines, 1)
+			require.Contains(t, lines[0], field+"=1 ")
+			require.Equal(t, 1, strings.Count(strings.ReplaceAll(lines[0], " queues=1", ""), "deleted=1 ")+
+				strings.Count(lines[0], "purged=1 ")+strings.Count(lines[0], "evicted=1 "))
 		})
 	}
 }

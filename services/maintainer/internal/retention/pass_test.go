@@ -27,8 +27,7 @@ func (b *fixture) busy() (*fakeQueue, []*fakePartition) {
 func TestPhasesRunInTheirOrderUnderTheLock(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		b.busy()
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		var names []string
 		for _, c := range b.db.named() {
 			names = append(names, c.name)
@@ -74,12 +73,10 @@ func TestCadenceIsFromStartToStart(t *testing.T) {
 		"takes all of it":  {5 * time.Second, []time.Duration{0, 5 * time.Second, 10 * time.Second}},
 		"overruns its end": {7 * time.Second, []time.Duration{0, 7 * time.Second}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{}, func(t *testing.T, b *fixture) {
-				b.db.cost["Plan"] = tc.takes
-				b.run(13 * time.Second)
-				require.Equal(t, tc.want, since(b.began, b.db.named("TryLock"))[:len(tc.want)])
-			})
+		bubbleCase(t, name, Config{}, func(t *testing.T, b *fixture) {
+			b.db.cost["Plan"] = tc.takes
+			b.run(13 * time.Second)
+			require.Equal(t, tc.want, since(b.began, b.db.named("TryLock"))[:len(tc.want)])
 		})
 	}
 }
@@ -118,10 +115,7 @@ func TestAnotherReplicaTakesOver(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		other := &fakeSession{db: b.db}
 		b.db.holder = other
-		go func() {
-			time.Sleep(21 * time.Second)
-			other.Close(t.Context()) // killed
-		}()
+		time.AfterFunc(21*time.Second, func() { other.Close(t.Context()) }) // killed
 		b.run(28 * time.Second)
 		require.Equal(t, []time.Duration{25 * time.Second}, since(b.began, b.db.named("Plan")))
 	})
@@ -136,8 +130,7 @@ func everyCall(t *testing.T) []string {
 		db := newDatabase()
 		b := &fixture{Retention: newReplica(t, Config{Cleanup: true}, db, log), t: t, db: db}
 		b.busy()
-		_, err := b.Once(t.Context())
-		require.NoError(t, err)
+		b.once()
 		for _, c := range db.named() {
 			if !slices.Contains(names, c.name) {
 				names = append(names, c.name)
@@ -150,38 +143,36 @@ func everyCall(t *testing.T) []string {
 func TestLockIsReleasedAfterAnyError(t *testing.T) {
 	t.Parallel()
 	for _, name := range everyCall(t) {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
-				_, partitions := b.busy()
-				b.db.hook = func(call string) error {
-					if call == name && time.Since(b.began) < time.Second {
-						return errLost
-					}
-					return nil
+		bubbleCase(t, name, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
+			_, partitions := b.busy()
+			b.db.hook = func(call string) error {
+				if call == name && time.Since(b.began) < time.Second {
+					return errLost
 				}
-				b.run(4 * time.Second)
-				require.False(t, b.db.locked())
-				calls := b.db.named()
-				if name != "TryLock" {
-					require.Equal(t, "Unlock", calls[len(calls)-1].name, "tried on every exit path")
-				}
-				log := b.lines.String()
-				switch name {
-				case "PurgeMetrics":
-					require.Contains(t, log, "metrics were not purged")
-					require.NotContains(t, log, "level=ERROR", "no failure of the cycle")
-				case "Unlock":
-					require.Contains(t, log, "level=WARN")
-					require.Contains(t, log, "retention lock was not released")
-					require.NotContains(t, log, "level=ERROR", "no failure of the cycle")
-				default:
-					require.Contains(t, log, "level=ERROR")
-				}
-				b.run(4 * time.Second) // the next pass succeeds
-				require.Len(t, partitions[0].segments, 1)
-				require.Len(t, partitions[1].segments, 4)
-				require.Empty(t, partitions[2].txns)
-			})
+				return nil
+			}
+			b.run(4 * time.Second)
+			require.False(t, b.db.locked())
+			calls := b.db.named()
+			if name != "TryLock" {
+				require.Equal(t, "Unlock", calls[len(calls)-1].name, "tried on every exit path")
+			}
+			log := b.lines.String()
+			switch name {
+			case "PurgeMetrics":
+				require.Contains(t, log, "metrics were not purged")
+				require.NotContains(t, log, "level=ERROR", "no failure of the cycle")
+			case "Unlock":
+				require.Contains(t, log, "level=WARN")
+				require.Contains(t, log, "retention lock was not released")
+				require.NotContains(t, log, "level=ERROR", "no failure of the cycle")
+			default:
+				require.Contains(t, log, "level=ERROR")
+			}
+			b.run(4 * time.Second) // the next pass succeeds
+			require.Len(t, partitions[0].segments, 1)
+			require.Len(t, partitions[1].segments, 4)
+			require.Empty(t, partitions[2].txns)
 		})
 	}
 }
@@ -189,38 +180,36 @@ func TestLockIsReleasedAfterAnyError(t *testing.T) {
 func TestLeaderThatLosesItsSessionStopsAtOnce(t *testing.T) {
 	t.Parallel()
 	for _, name := range everyCall(t) {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
-				b.busy()
-				b.db.hook = func(call string) error {
-					if call == name && b.db.opened == 1 {
-						b.db.mu.Lock()
-						s := b.db.calls[0].session
-						b.db.mu.Unlock()
-						s.Close(t.Context()) // terminated by the server
-						return errLost
-					}
-					return nil
+		bubbleCase(t, name, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
+			b.busy()
+			b.db.hook = func(call string) error {
+				if call == name && b.db.opened == 1 {
+					b.db.mu.Lock()
+					s := b.db.calls[0].session
+					b.db.mu.Unlock()
+					s.Close(t.Context()) // terminated by the server
+					return errLost
 				}
-				b.run(4 * time.Second)
-				calls := b.db.named()
-				i := slices.IndexFunc(calls, func(c call) bool { return c.name == name })
-				var after []string
-				for _, c := range calls[i+1:] {
-					if c.session == calls[i].session {
-						after = append(after, c.name)
-					}
+				return nil
+			}
+			b.run(4 * time.Second)
+			calls := b.db.named()
+			i := slices.IndexFunc(calls, func(c call) bool { return c.name == name })
+			var after []string
+			for _, c := range calls[i+1:] {
+				if c.session == calls[i].session {
+					after = append(after, c.name)
 				}
-				switch name {
-				case "TryLock", "Unlock":
-					require.Empty(t, after)
-				default:
-					require.Equal(t, []string{"Unlock"}, after)
-				}
-				b.run(4 * time.Second)
-				opened := b.db.named("TryLock")
-				require.NotSame(t, calls[0].session, opened[len(opened)-1].session, "the next cycle has a connection of its own")
-			})
+			}
+			switch name {
+			case "TryLock", "Unlock":
+				require.Empty(t, after)
+			default:
+				require.Equal(t, []string{"Unlock"}, after)
+			}
+			b.run(4 * time.Second)
+			opened := b.db.named("TryLock")
+			require.NotSame(t, calls[0].session, opened[len(opened)-1].session, "the next cycle has a connection of its own")
 		})
 	}
 }
@@ -228,23 +217,21 @@ func TestLeaderThatLosesItsSessionStopsAtOnce(t *testing.T) {
 func TestShutdownAlwaysReleasesTheLock(t *testing.T) {
 	t.Parallel()
 	for _, name := range everyCall(t) {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
-				b.busy()
-				ctx, cancel := context.WithCancel(t.Context())
-				defer cancel()
-				b.db.hook = func(call string) error {
-					if call == name {
-						cancel()
-					}
-					return nil
+		bubbleCase(t, name, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
+			b.busy()
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			b.db.hook = func(call string) error {
+				if call == name {
+					cancel()
 				}
-				require.NoError(t, b.Run(ctx))
-				require.False(t, b.db.locked())
-				require.Less(t, time.Since(b.began), time.Second)
-				require.NotContains(t, b.lines.String(), "level=ERROR")
-				require.NotContains(t, b.lines.String(), "level=WARN msg=\"retention lock")
-			})
+				return nil
+			}
+			require.NoError(t, b.Run(ctx))
+			require.False(t, b.db.locked())
+			require.Less(t, time.Since(b.began), time.Second)
+			require.NotContains(t, b.lines.String(), "level=ERROR")
+			require.NotContains(t, b.lines.String(), "level=WARN msg=\"retention lock")
 		})
 	}
 }
@@ -261,10 +248,7 @@ func TestStopWhileWaitingEndsAtOnce(t *testing.T) {
 
 func TestLostConnectionBetweenPassesSkipsNoPass(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
-		go func() {
-			time.Sleep(7 * time.Second)
-			b.db.named("Plan")[0].session.Close(t.Context())
-		}()
+		time.AfterFunc(7*time.Second, func() { b.db.named("Plan")[0].session.Close(t.Context()) })
 		b.run(13 * time.Second)
 		require.Equal(t, []time.Duration{0, 5 * time.Second, 10 * time.Second}, since(b.began, b.db.named("Plan")))
 		require.Equal(t, 2, b.db.opened)
@@ -275,12 +259,7 @@ func TestLostConnectionBetweenPassesSkipsNoPass(t *testing.T) {
 func TestDatabaseThatIsDownIsTriedAgain(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.down = errLost
-		go func() {
-			time.Sleep(12 * time.Second)
-			b.db.mu.Lock()
-			defer b.db.mu.Unlock()
-			b.db.down = nil
-		}()
+		b.after(12*time.Second, func() { b.db.down = nil })
 		b.run(18 * time.Second)
 		require.Equal(t, []time.Duration{15 * time.Second}, since(b.began, b.db.named("Plan")))
 	})
@@ -304,8 +283,7 @@ func TestCleanupAndRescanHaveTheirOwnSchedules(t *testing.T) {
 func TestReplicasShareTheCleanupSchedule(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		for range 10 {
-			_, err := b.Once(t.Context())
-			require.NoError(t, err)
+			b.once()
 		}
 		require.Len(t, b.db.named("CleanupStep"), 1)
 		require.Len(t, b.db.named("WalkStep deep"), 1)
@@ -325,8 +303,7 @@ func TestCleanupAndRescanResumeInTheNextPass(t *testing.T) {
 	bubble(t, Config{Cleanup: true, BatchSize: 10}, func(t *testing.T, b *fixture) {
 		b.db.dead, b.db.wrong = 195, 9500
 		b.db.cost["CleanupStep"], b.db.cost["WalkStep"] = 150*time.Millisecond, 300*time.Millisecond
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		require.True(t, report.Phase(PhaseCleanup).Unfinished)
 		require.True(t, report.Phase(PhaseRescan).Unfinished)
 		require.LessOrEqual(t, report.Phase(PhaseCleanup).Elapsed, PhaseTime+150*time.Millisecond)
@@ -347,8 +324,7 @@ func TestDeepRescanResumesEveryMinute(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.width = 100_000
 		b.db.cost["WalkStep deep"] = 10 * time.Millisecond
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		require.Equal(t, RescanTime, report.Phase(PhaseRescan).Elapsed)
 		require.False(t, report.Phase(PhaseRescan).Unfinished, "it has all the time it needs")
 		b.run(20 * time.Minute)
@@ -363,8 +339,7 @@ func TestDeepRescanResumesEveryMinute(t *testing.T) {
 func TestDeepRescanStopsAtTheLastPartition(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.width = 2*rescanPartitions + 1
-		_, err := b.Once(t.Context())
-		require.NoError(t, err)
+		b.once()
 		require.Len(t, b.db.named("WalkStep deep"), 3)
 		require.Equal(t, uuid.Nil, b.db.positions[deepPosition], "and begins anew")
 	})
@@ -373,29 +348,26 @@ func TestDeepRescanStopsAtTheLastPartition(t *testing.T) {
 func TestFailedRescanRestartsFromTheBeginning(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"Position", "WalkStep deep"} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{}, func(t *testing.T, b *fixture) {
-				b.db.width, b.db.wrong = 5*rescanPartitions, 2
-				bad := numbered(3 * rescanPartitions)
-				b.db.positions[deepPosition] = bad
-				b.db.hook = func(call string) error {
-					b.db.mu.Lock()
-					defer b.db.mu.Unlock()
-					if call == name && b.db.positions[deepPosition] == bad {
-						return errBroken
-					}
-					return nil
+		bubbleCase(t, name, Config{}, func(t *testing.T, b *fixture) {
+			b.db.width, b.db.wrong = 5*rescanPartitions, 2
+			bad := numbered(3 * rescanPartitions)
+			b.db.positions[deepPosition] = bad
+			b.db.hook = func(call string) error {
+				b.db.mu.Lock()
+				defer b.db.mu.Unlock()
+				if call == name && b.db.positions[deepPosition] == bad {
+					return errBroken
 				}
-				report, err := b.Once(t.Context())
-				require.ErrorIs(t, err, errBroken)
-				require.ErrorContains(t, err, "walk: rescan from "+deepPosition)
-				require.EqualValues(t, 1, report.Phase(PhaseRescan).Failed)
-				require.Zero(t, b.db.wrong, "the shallow rescan still runs")
-				clear(b.db.clocks)
-				_, err = b.Once(t.Context())
-				require.NoError(t, err)
-				require.Equal(t, uuid.Nil, b.db.positions[deepPosition])
-			})
+				return nil
+			}
+			report, err := b.Once(t.Context())
+			require.ErrorIs(t, err, errBroken)
+			require.ErrorContains(t, err, "walk: rescan from "+deepPosition)
+			require.EqualValues(t, 1, report.Phase(PhaseRescan).Failed)
+			require.Zero(t, b.db.wrong, "the shallow rescan still runs")
+			clear(b.db.clocks)
+			b.once()
+			require.Equal(t, uuid.Nil, b.db.positions[deepPosition])
 		})
 	}
 }
@@ -404,8 +376,7 @@ func TestPurgeContinuesUntilABatchIsNotFull(t *testing.T) {
 	bubble(t, Config{BatchSize: 10}, func(t *testing.T, b *fixture) {
 		b.db.metrics = 10 * 1000
 		b.db.cost["PurgeMetrics"] = 10 * time.Millisecond
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		p := report.Phase(PhaseMetrics)
 		require.Equal(t, PhaseTime, p.Elapsed)
 		require.EqualValues(t, 2000, p.Rows)
@@ -414,8 +385,7 @@ func TestPurgeContinuesUntilABatchIsNotFull(t *testing.T) {
 		require.Zero(t, b.db.metrics)
 		b.db.metrics = 19
 		before := len(b.db.named("PurgeMetrics"))
-		report, err = b.Once(t.Context())
-		require.NoError(t, err)
+		report = b.once()
 		require.Len(t, b.db.named("PurgeMetrics"), before+2)
 		require.False(t, report.Phase(PhaseMetrics).Unfinished)
 	})
@@ -427,22 +397,20 @@ func TestFailedPhaseDoesNotStopTheOthers(t *testing.T) {
 		"RetentionPage": PhaseRetention, "TxnsStep": PhaseTxns, "EvictPage": PhaseEviction,
 		"CleanupStep": PhaseCleanup, "WalkStep": PhaseRescan, "NextEviction": "read the next eviction time",
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
-				b.busy()
-				b.db.fail(errBroken, name)
-				report, err := b.Once(t.Context())
-				require.ErrorIs(t, err, errBroken)
-				require.ErrorContains(t, err, phase)
-				require.Len(t, report.Phases, len(phases))
-				for _, p := range report.Phases {
-					if p.Name == phase {
-						require.EqualValues(t, 1, p.Failed, p.Name)
-					} else if name != "NextEviction" && p.Name != PhaseDeletion && p.Name != PhaseTraces { // the fake has no rows for these
-						require.NotZero(t, p.Segments+p.Rows, p.Name)
-					}
+		bubbleCase(t, name, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
+			b.busy()
+			b.db.fail(errBroken, name)
+			report, err := b.Once(t.Context())
+			require.ErrorIs(t, err, errBroken)
+			require.ErrorContains(t, err, phase)
+			require.Len(t, report.Phases, len(phases))
+			for _, p := range report.Phases {
+				if p.Name == phase {
+					require.EqualValues(t, 1, p.Failed, p.Name)
+				} else if name != "NextEviction" && p.Name != PhaseDeletion && p.Name != PhaseTraces { // the fake has no rows for these
+					require.NotZero(t, p.Segments+p.Rows, p.Name)
 				}
-			})
+			}
 		})
 	}
 }
@@ -478,8 +446,7 @@ func TestCleanupTimeoutShrinksTheStep(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		b.db.fail(errSlow, "CleanupStep", "WalkStep deep", "WalkStep")
 		l := b.newLeader()
-		report, err := l.pass(t.Context())
-		require.NoError(t, err)
+		report := b.must(l.pass(t.Context()))
 		require.EqualValues(t, 1, report.Phase(PhaseCleanup).TimedOut)
 		require.EqualValues(t, 2, report.Phase(PhaseRescan).TimedOut)
 		require.Equal(t, b.cfg.BatchSize/8, l.cleanup.rows)

@@ -33,8 +33,7 @@ func TestQueuesWithTheSameWindowShareSidecarSteps(t *testing.T) {
 			long = append(long, b.quietQueues(1, 1, 24*time.Hour)...)
 		}
 		long[0].txns = append(long[0].txns, ago(1, 2*time.Hour)...)
-		report, err := b.Passes(t)()
-		require.NoError(t, err)
+		report := b.must(b.Passes(t)())
 		require.Equal(t, []int{100, 100, 100, 50, 25}, b.db.offered)
 		require.Empty(t, b.db.named("TxnsStep"))
 		require.Len(t, b.db.named("TxnsPage"), 375)
@@ -47,8 +46,7 @@ func TestQueuesWithTheSameWindowShareSidecarSteps(t *testing.T) {
 func TestQuietQueuesThatDoNotFitGoToTheNextSharedStep(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		quiet := b.quietQueues(60, 225, 15*time.Minute)
-		_, err := b.Passes(t)()
-		require.NoError(t, err)
+		b.must(b.Passes(t)())
 		require.Zero(t, sidecarRows(quiet))
 		require.Len(t, b.db.named("SharedTxnsStep", "TxnsStep"), 15, "four fit into a step")
 	})
@@ -60,16 +58,13 @@ func TestAQueueThatFillsASharedStepIsNotQuiet(t *testing.T) {
 		partitions int
 		offered    []int
 	}{"below": {sharedPartitions - 1, []int{100}}, "at the limit": {sharedPartitions, []int{1, 100}}} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{}, func(t *testing.T, b *fixture) {
-				for _, p := range b.addPartitions(b.queue(fakeQueue{txns: time.Hour}), c.partitions, 0, 0) {
-					p.txns = ago(1, 2*time.Hour)
-				}
-				b.quietQueues(1, 1, time.Hour)
-				_, err := b.Passes(t)()
-				require.NoError(t, err)
-				require.Equal(t, c.offered, b.db.offered)
-			})
+		bubbleCase(t, name, Config{}, func(t *testing.T, b *fixture) {
+			for _, p := range b.addPartitions(b.queue(fakeQueue{txns: time.Hour}), c.partitions, 0, 0) {
+				p.txns = ago(1, 2*time.Hour)
+			}
+			b.quietQueues(1, 1, time.Hour)
+			b.must(b.Passes(t)())
+			require.Equal(t, c.offered, b.db.offered)
 		})
 	}
 }
@@ -77,8 +72,7 @@ func TestAQueueThatFillsASharedStepIsNotQuiet(t *testing.T) {
 func TestASinglePassReportsTheSidecarRowsOfEachQueue(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.quietQueues(2, 3, time.Hour)
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		require.Equal(t, []Queue{{ID: numbered(1), Name: "q", SidecarRows: 3}, {ID: numbered(3), Name: "q", SidecarRows: 3}}, report.Queues)
 	})
 }
@@ -88,22 +82,19 @@ func TestALockedPartitionDelaysNoQuietQueueAndIsRetried(t *testing.T) {
 		quiet := b.quietQueues(5, 1, time.Hour)
 		quiet[0].locked = true
 		pass := b.Passes(t)
-		report, err := pass()
-		require.NoError(t, err)
+		report := b.must(pass())
 		require.Equal(t, []time.Duration{0}, since(b.began, b.db.named("SharedTxnsStep")))
 		require.Equal(t, 1, sidecarRows(quiet))
 		require.EqualValues(t, 1, report.Phase(PhaseTxns).TimedOut)
 
 		quiet[0].locked = false
 		quiet = append(quiet, b.quietQueues(2, 1, time.Hour)...)
-		_, err = pass()
-		require.NoError(t, err)
+		b.must(pass())
 		require.Equal(t, 1, sidecarRows(quiet), "it waits on the retry list")
 
 		time.Sleep(RecheckMin)
 		quiet = append(quiet, b.quietQueues(2, 1, time.Hour)...)
-		_, err = pass()
-		require.NoError(t, err)
+		b.must(pass())
 		require.Zero(t, sidecarRows(quiet))
 	})
 }
@@ -115,8 +106,7 @@ func TestDeepPartitionsStarveNeitherQuietQueuesNorEachOther(t *testing.T) {
 		deep, quiet := b.quietQueues(20, rows, time.Hour), b.quietQueues(300, 1, time.Hour)
 		pass := b.Passes(t)
 		for range 3 { // each has time for eight turns
-			_, err := pass()
-			require.NoError(t, err)
+			b.must(pass())
 		}
 		require.Zero(t, sidecarRows(quiet))
 		for _, p := range deep {
@@ -130,38 +120,26 @@ func TestQuietQueuesContinueInTheNextPass(t *testing.T) {
 		b.db.cost["SharedTxnsStep"] = PhaseTime / 10
 		quiet := b.quietQueues(60, 225, time.Hour)
 		pass := b.Passes(t)
-		report, err := pass()
-		require.NoError(t, err)
+		report := b.must(pass())
 		require.Equal(t, PhaseTime, report.Phase(PhaseTxns).Elapsed)
 		require.True(t, report.backlog())
-		_, err = pass()
-		require.NoError(t, err)
+		b.must(pass())
 		require.Zero(t, sidecarRows(quiet))
 	})
 }
 
 func TestQuietQueuesGetTheirOwnStepsAfterAFailure(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		partition, step  error
-		left             int
-		failed, timedOut int64
-	}{
-		"a partition is broken": {partition: errBroken, left: 1, failed: 1},
-		"the step is broken":    {step: errBroken, failed: 1},
-		"the step times out":    {step: errSlow, timedOut: 1},
-	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{}, func(t *testing.T, b *fixture) {
-				quiet := b.quietQueues(5, 1, time.Hour)
-				quiet[2].broken = c.partition
-				b.db.fail(c.step, "SharedTxnsStep")
-				report, err := b.Passes(t)()
-				require.Equal(t, c.failed > 0, err != nil, "%v", err)
-				require.Equal(t, c.left, sidecarRows(quiet))
-				require.Equal(t, c.failed, report.Phase(PhaseTxns).Failed)
-				require.Equal(t, c.timedOut, report.Phase(PhaseTxns).TimedOut)
-			})
+	for name, c := range sharedStepFailures {
+		bubbleCase(t, name, Config{}, func(t *testing.T, b *fixture) {
+			quiet := b.quietQueues(5, 1, time.Hour)
+			quiet[2].broken = c.partition
+			b.db.fail(c.step, "SharedTxnsStep")
+			report, err := b.Passes(t)()
+			require.Equal(t, c.failed > 0, err != nil, "%v", err)
+			require.Equal(t, c.left, sidecarRows(quiet))
+			require.Equal(t, c.failed, report.Phase(PhaseTxns).Failed)
+			require.Equal(t, c.timedOut, report.Phase(PhaseTxns).TimedOut)
 		})
 	}
 }

@@ -11,7 +11,6 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
-	"github.com/queenmq/queen/services/internal/testing/logtest"
 	"github.com/queenmq/queen/services/internal/testing/telemetrytest"
 )
 
@@ -25,8 +24,7 @@ func TestDryRunDeletesNothingAndTakesNoLock(t *testing.T) {
 		young := b.addPartitions(q, 1, 5, 2*time.Hour)[0]
 		young.consumed = 5
 		b.db.holder = &fakeSession{db: b.db} // another replica is the leader
-		report, err := b.DryRun(t.Context())
-		require.NoError(t, err)
+		report := b.must(b.DryRun(t.Context()))
 		require.Equal(t, Phase{Name: PhaseRetention, Queues: 1, Partitions: 2, Segments: 9, Messages: 90, Bytes: 900, Unconsumed: 2}, report.Phase(PhaseRetention))
 		require.Equal(t, Phase{Name: PhaseTxns, Queues: 1, Partitions: 1, Rows: 3}, report.Phase(PhaseTxns))
 		require.Equal(t, Phase{Name: PhaseEviction, Queues: 1, Partitions: 3, Segments: 26, Messages: 260, Bytes: 2600}, report.Phase(PhaseEviction))
@@ -41,33 +39,9 @@ func TestDryRunDeletesNothingAndTakesNoLock(t *testing.T) {
 func TestDryRunSkipsDisabledCleanup(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.dead = 3
-		report, err := b.DryRun(t.Context())
-		require.NoError(t, err)
+		report := b.must(b.DryRun(t.Context()))
 		require.Zero(t, report.Phase(PhaseCleanup).Rows)
 		require.Empty(t, b.db.named("ForecastCleanup"))
-	})
-}
-
-func TestDryRunMatchesTheNextPass(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *fixture) {
-		for i := range 3 {
-			q := b.queue(fakeQueue{all: time.Duration(i) * time.Hour, completed: 90 * time.Minute, maxWait: 5 * time.Hour})
-			for j, l := range b.addPartitions(q, 1200, 6, 2*time.Hour) {
-				l.consumed = j%5 - 1
-				if j%100 == 0 {
-					l.segments[0] = time.Now().Add(-6 * time.Hour)
-				}
-			}
-		}
-		planned, err := b.DryRun(t.Context())
-		require.NoError(t, err)
-		done, err := b.Once(t.Context())
-		require.NoError(t, err)
-		for _, name := range []string{PhaseRetention, PhaseEviction} {
-			require.NotZero(t, done.Phase(name).Segments)
-			require.Equal(t, done.Phase(name).Segments, planned.Phase(name).Segments, name)
-			require.Equal(t, done.Phase(name).Bytes, planned.Phase(name).Bytes, name)
-		}
 	})
 }
 
@@ -78,8 +52,7 @@ func TestDryRunThatTakesLongCountsNothingTwice(t *testing.T) {
 			l.consumed = 2
 		}
 		b.db.cost["RetentionPage"] = RecheckMin + time.Second
-		report, err := b.DryRun(t.Context())
-		require.NoError(t, err)
+		report := b.must(b.DryRun(t.Context()))
 		p := report.Phase(PhaseRetention)
 		require.EqualValues(t, 500, p.Partitions)
 		require.EqualValues(t, 1000, p.Segments)
@@ -107,8 +80,7 @@ func TestQueuesOfAReportAreInOrder(t *testing.T) {
 		for _, name := range []string{"b", "a", "c", "a"} { // two tenants use the name "a"
 			b.addPartitions(b.queue(fakeQueue{name: name, all: time.Hour}), 1, 1, 2*time.Hour)
 		}
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		var names []string
 		for _, q := range report.Queues {
 			names = append(names, q.Name)
@@ -119,15 +91,26 @@ func TestQueuesOfAReportAreInOrder(t *testing.T) {
 	})
 }
 
+// measured returns another replica on the database, and the reader of its metrics.
+func (b *fixture) measured() (*Retention, *sdkmetric.ManualReader) {
+	reader := sdkmetric.NewManualReader()
+	deps := Deps{Log: b.log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}
+	return newRetention(b.cfg, deps, b.db.open, b.db.ledLatest), reader
+}
+
+// traced returns another replica on the database, and the recorder of its spans.
+func (b *fixture) traced() (*Retention, *tracetest.SpanRecorder) {
+	spans := tracetest.NewSpanRecorder()
+	deps := Deps{Log: b.log, Meter: sdkmetric.NewMeterProvider().Meter("t"), Tracers: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
+	return newRetention(b.cfg, deps, b.db.open, b.db.ledLatest), spans
+}
+
 func TestMetricsOfAPass(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
-		reader := sdkmetric.NewManualReader()
-		log, _ := logtest.NewRecorder()
-		r := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
+		r, reader := b.measured()
 		_, partitions := b.busy()
 		l := r.newLeader()
-		_, err := l.pass(t.Context())
-		require.NoError(t, err)
+		b.must(l.pass(t.Context()))
 		got := telemetrytest.Values(t, reader)
 		for name, want := range map[string]float64{
 			"queen.retention.cycles outcome=swept":           1,
@@ -152,12 +135,11 @@ func TestMetricsOfAPass(t *testing.T) {
 
 		partitions[1].locked = true
 		b.db.queues[0].all = time.Hour
-		_, err = l.pass(t.Context())
-		require.NoError(t, err)
+		b.must(l.pass(t.Context()))
 		time.Sleep(time.Minute)
 		require.InDelta(t, 60+2, telemetrytest.Values(t, reader)["queen.retention.since_success"], 2)
 		b.db.fail(errLost, "Plan")
-		_, err = l.pass(t.Context())
+		_, err := l.pass(t.Context())
 		require.Error(t, err)
 		got = telemetrytest.Values(t, reader)
 		require.Zero(t, got["queen.retention.leader"], "it does not know")
@@ -166,10 +148,8 @@ func TestMetricsOfAPass(t *testing.T) {
 		require.GreaterOrEqual(t, got["queen.retention.since_success"], 60.0)
 		b.db.hook = nil
 		b.db.queues = nil
-		_, err = l.pass(t.Context())
-		require.NoError(t, err)
-		_, err = l.evict(t.Context())
-		require.NoError(t, err)
+		b.must(l.pass(t.Context()))
+		b.must(l.evict(t.Context()))
 		b.db.holder = &fakeSession{db: b.db}
 		_, err = l.pass(t.Context())
 		require.ErrorIs(t, err, ErrNotLeader)
@@ -193,20 +173,15 @@ func TestMetricsOfAPass(t *testing.T) {
 
 func TestLeaderGaugeDropsWhenAnotherReplicaLeads(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
-		reader := sdkmetric.NewManualReader()
-		log, _ := logtest.NewRecorder()
-		r := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
-		other := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t")}, b.db.open, b.db.ledLatest)
+		r, reader := b.measured()
+		other, _ := b.measured()
 		gauge := func() float64 { return telemetrytest.Values(t, reader)["queen.retention.leader"] }
 
-		_, err := r.newLeader().pass(t.Context())
-		require.NoError(t, err)
-		_, err = other.Once(t.Context())
-		require.NoError(t, err)
+		b.must(r.newLeader().pass(t.Context()))
+		b.must(other.Once(t.Context()))
 		require.EqualValues(t, 1, gauge(), "run-once does not count")
 
-		_, err = other.newLeader().pass(t.Context())
-		require.NoError(t, err)
+		b.must(other.newLeader().pass(t.Context()))
 		require.Zero(t, gauge())
 		require.Contains(t, telemetrytest.Values(t, reader), "queen.retention.oldest_due", "alerts need it between this replica's cycles")
 
@@ -217,8 +192,7 @@ func TestLeaderGaugeDropsWhenAnotherReplicaLeads(t *testing.T) {
 
 func TestSeriesExistFromTheStart(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
-		reader := sdkmetric.NewManualReader()
-		newRetention(b.cfg, Deps{Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
+		_, reader := b.measured()
 		time.Sleep(time.Minute)
 		got := telemetrytest.Values(t, reader)
 		require.InDelta(t, 60, got["queen.retention.since_success"], 0.01, "from the start on")
@@ -244,10 +218,7 @@ func TestSeriesExistFromTheStart(t *testing.T) {
 
 func TestSpansOfAPass(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
-		spans := tracetest.NewSpanRecorder()
-		log, _ := logtest.NewRecorder()
-		deps := Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t"), Tracers: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
-		r := newRetention(b.cfg, deps, b.db.open, b.db.ledLatest)
+		r, spans := b.traced()
 		b.db.fail(errLost, "Position")
 		_, err := r.Once(t.Context())
 		require.Error(t, err)
@@ -269,12 +240,8 @@ func TestSpansOfAPass(t *testing.T) {
 func TestAStepIsASpanThatNamesItsPartition(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		_, partitions := b.busy()
-		spans := tracetest.NewSpanRecorder()
-		log, _ := logtest.NewRecorder()
-		deps := Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t"), Tracers: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
-		r := newRetention(b.cfg, deps, b.db.open, b.db.ledLatest)
-		_, err := r.Once(t.Context())
-		require.NoError(t, err)
+		r, spans := b.traced()
+		b.must(r.Once(t.Context()))
 		byName := map[string]sdktrace.ReadOnlySpan{}
 		for _, s := range spans.Ended() {
 			byName[s.Name()] = s

@@ -14,22 +14,26 @@ import (
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
 
-func TestUnconsumedPartitionChecksBackOff(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *fixture) {
-		q := b.queue(fakeQueue{completed: time.Hour})
-		l := b.addPartitions(q, 1, 5, 2*time.Hour)[0]
-		l.consumed, l.half = 0, true // each check runs a step that deletes nothing
-		b.run(40 * time.Minute)
-		var waits []time.Duration
-		steps := since(b.began, b.db.named("RetentionStep"))
-		for i := range steps[1:] {
-			waits = append(waits, steps[i+1]-steps[i])
-		}
-		require.Equal(t, []time.Duration{
-			5 * time.Second, 10 * time.Second, 20 * time.Second, 40 * time.Second, 80 * time.Second, 160 * time.Second,
-			320 * time.Second, 10 * time.Minute, 10 * time.Minute,
-		}, waits)
-	})
+func TestChecksOfAPartitionBackOff(t *testing.T) {
+	t.Parallel()
+	for name, arrange := range map[string]func(b *fixture){
+		"unconsumed": func(b *fixture) {
+			l := b.addPartitions(b.queue(fakeQueue{completed: time.Hour}), 1, 5, 2*time.Hour)[0]
+			l.consumed, l.half = 0, true // each check runs a step that deletes nothing
+		},
+		"failing": func(b *fixture) {
+			b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 1, 5, 2*time.Hour)[0].broken = errBroken
+		},
+	} {
+		bubbleCase(t, name, Config{}, func(t *testing.T, b *fixture) {
+			arrange(b)
+			b.run(40 * time.Minute)
+			require.Equal(t, []time.Duration{
+				5 * time.Second, 10 * time.Second, 20 * time.Second, 40 * time.Second, 80 * time.Second, 160 * time.Second,
+				320 * time.Second, 10 * time.Minute, 10 * time.Minute,
+			}, b.waits("RetentionStep"))
+		})
+	}
 }
 
 func TestUnreadPartitionIsUnconsumedWithoutAStep(t *testing.T) {
@@ -50,12 +54,7 @@ func TestDeletionResetsRangeDelay(t *testing.T) {
 		for _, l := range partitions {
 			l.consumed, l.half = 0, true
 		}
-		go func() {
-			time.Sleep(11 * time.Minute) // between the checks at 635 s and 1235 s
-			b.db.mu.Lock()
-			partitions[0].consumed = 2
-			b.db.mu.Unlock()
-		}()
+		b.after(11*time.Minute, func() { partitions[0].consumed = 2 }) // between the checks at 635 s and 1235 s
 		b.run(21 * time.Minute)
 		checks := map[uuid.UUID][]time.Duration{}
 		for _, c := range b.db.named("RetentionStep") {
@@ -112,14 +111,11 @@ func TestReleasedPartitionsAreFoundWithinTenMinutes(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		partitions := b.addPartitions(q, 2200, 2, 2*time.Hour)
-		go func() {
-			time.Sleep(33 * time.Minute) // the abandoned group is deleted
-			b.db.mu.Lock()
+		b.after(33*time.Minute, func() { // the abandoned group is deleted
 			for _, l := range partitions {
 				l.consumed = 2
 			}
-			b.db.mu.Unlock()
-		}()
+		})
 		b.run(33*time.Minute + RecheckMax + b.cfg.Interval)
 		require.Zero(t, q.left())
 	})
@@ -131,15 +127,13 @@ func TestScanStopsAtItsLimitAndResumes(t *testing.T) {
 		b.addPartitions(q, 9000, 1, 2*time.Hour)
 		b.db.cost["RetentionPage"] = 100 * time.Millisecond
 		l := b.newLeader()
-		report, err := l.pass(t.Context())
-		require.NoError(t, err)
+		report := b.must(l.pass(t.Context()))
 		p := report.Phase(PhaseRetention)
 		require.True(t, p.Unfinished)
 		require.Equal(t, ScanTime, p.Elapsed)
 		require.EqualValues(t, 5000, p.Unconsumed)
 		time.Sleep(time.Second)
-		report, err = l.pass(t.Context())
-		require.NoError(t, err)
+		report = b.must(l.pass(t.Context()))
 		require.EqualValues(t, 9000, report.Phase(PhaseRetention).Unconsumed)
 		b.run(9 * time.Second)
 		require.Equal(t, []time.Duration{0, 5 * time.Second}, since(b.began.Add(2*time.Second), b.db.named("Plan"))[2:], "no hurry when nothing is deleted")
@@ -151,16 +145,13 @@ func TestRangesOfQueuesWithNothingDueAreForgotten(t *testing.T) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		b.addPartitions(q, 10, 1, 2*time.Hour)
 		l := b.newLeader()
-		_, err := l.pass(t.Context())
-		require.NoError(t, err)
+		b.must(l.pass(t.Context()))
 		require.Len(t, l.unconsumed, 1)
 		q.completed, q.all = 0, time.Hour
-		_, err = l.pass(t.Context())
-		require.NoError(t, err)
+		b.must(l.pass(t.Context()))
 		require.Zero(t, q.left())
 		require.Zero(t, l.unconsumedPartitions())
-		_, err = l.pass(t.Context())
-		require.NoError(t, err)
+		b.must(l.pass(t.Context()))
 		require.Empty(t, l.unconsumed)
 	})
 }
@@ -170,8 +161,7 @@ func TestConsumedRuleLongerThanAgeRuleHoldsNothing(t *testing.T) {
 		q := b.queue(fakeQueue{completed: 3 * time.Hour, all: time.Hour})
 		b.addPartitions(q, 10, 1, 2*time.Hour)
 		l := b.newLeader()
-		_, err := l.pass(t.Context())
-		require.NoError(t, err)
+		b.must(l.pass(t.Context()))
 		require.Zero(t, q.left())
 		require.Len(t, b.db.named("RetentionPage"), 1)
 	})

@@ -17,8 +17,7 @@ func TestShallowPartitionsShareSteps(t *testing.T) {
 			l.txns = ago(1, time.Hour)
 		}
 		b.addPartitions(evicted, sharedPartitions+1, 1, 2*time.Hour)
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		require.Zero(t, retained.left()+evicted.left())
 		require.Equal(t, []int{100, 100, 50, 100, 100, 50, 100}, b.db.offered)
 		require.Len(t, b.db.named("RetentionStep", "TxnsStep", "EvictStep"), 1, "a single partition needs no shared step")
@@ -38,8 +37,7 @@ func TestDeepAndLockedPartitionsGetTheirOwnSteps(t *testing.T) {
 		locked := b.addPartitions(q, 5, 1, 2*time.Hour)[2]
 		locked.locked = true
 		deep := b.addPartitions(q, 1, 1500, 2*time.Hour)[0]
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		var alone []uuid.UUID
 		for _, c := range b.db.named("RetentionStep") {
 			alone = append(alone, c.partition)
@@ -57,8 +55,7 @@ func TestSharedStepsAreOfferedWhatFits(t *testing.T) {
 		q := b.queue(fakeQueue{all: time.Hour})
 		b.addPartitions(q, 200, 40, 2*time.Hour)
 		b.addPartitions(q, 800, 1, 2*time.Hour)
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		require.Zero(t, q.left())
 		require.EqualValues(t, 1000, report.Phase(PhaseRetention).Partitions)
 		require.Equal(t, []int{100, 25, 29, 25}, b.db.offered[:4])
@@ -70,8 +67,7 @@ func TestSlowSharedStepsLockFewerPartitions(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.shallow, b.db.cost["SharedRetentionStep"] = 50, StepTime+1
 		b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 300, 1, 2*time.Hour)
-		_, err := b.Once(t.Context())
-		require.NoError(t, err)
+		b.once()
 		require.Equal(t, []int{100, 50, 25, 12, 6, 3}, b.db.offered[:6])
 	})
 }
@@ -92,36 +88,36 @@ func TestPartitionsThatASharedStepKeepsAreUnconsumed(t *testing.T) {
 			l.consumed, l.half = 0, true
 		}
 		partitions[0].consumed = 1
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		require.EqualValues(t, 4, report.Phase(PhaseRetention).Unconsumed)
 		require.Empty(t, b.db.named("RetentionStep"))
 	})
 }
 
+// sharedStepFailures has the errors of one partition and of a whole step, and what they leave.
+var sharedStepFailures = map[string]struct {
+	partition, step  error
+	left             int
+	failed, timedOut int64
+}{
+	"a partition is broken": {partition: errBroken, left: 1, failed: 1},
+	"the step is broken":    {step: errBroken, failed: 1},
+	"the step times out":    {step: errSlow, timedOut: 1},
+}
+
 func TestFailedSharedStepFallsBackToSingleSteps(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		partition, step  error
-		left             int
-		failed, timedOut int64
-	}{
-		"a partition is broken": {partition: errBroken, left: 1, failed: 1},
-		"the step is broken":    {step: errBroken, failed: 1},
-		"the step times out":    {step: errSlow, timedOut: 1},
-	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{}, func(t *testing.T, b *fixture) {
-				b.db.shallow = 50
-				q := b.queue(fakeQueue{all: time.Hour})
-				b.addPartitions(q, 5, 1, 2*time.Hour)[2].broken = c.partition
-				b.db.fail(c.step, "SharedRetentionStep")
-				report, err := b.Once(t.Context())
-				require.Equal(t, c.failed > 0, err != nil, "%v", err)
-				require.Equal(t, c.left, q.left())
-				require.Equal(t, c.failed, report.Phase(PhaseRetention).Failed)
-				require.Equal(t, c.timedOut, report.Phase(PhaseRetention).TimedOut)
-			})
+	for name, c := range sharedStepFailures {
+		bubbleCase(t, name, Config{}, func(t *testing.T, b *fixture) {
+			b.db.shallow = 50
+			q := b.queue(fakeQueue{all: time.Hour})
+			b.addPartitions(q, 5, 1, 2*time.Hour)[2].broken = c.partition
+			b.db.fail(c.step, "SharedRetentionStep")
+			report, err := b.Once(t.Context())
+			require.Equal(t, c.failed > 0, err != nil, "%v", err)
+			require.Equal(t, c.left, q.left())
+			require.Equal(t, c.failed, report.Phase(PhaseRetention).Failed)
+			require.Equal(t, c.timedOut, report.Phase(PhaseRetention).TimedOut)
 		})
 	}
 }

@@ -24,7 +24,7 @@ func (b *bench) walk(after uuid.UUID, limit int, deep bool) retention.Walk {
 
 // A normal step finds watermarks that contradict the partition's offsets. Other errors need a deep
 // step, which reads the rows.
-func TestRescanRepairsWatermarks(t *testing.T) {
+func TestRescanRepairsWatermarks(t *testing.T) { //nolint:tparallel // the cases share a database
 	t.Parallel()
 	cases := map[string]struct {
 		damage  string
@@ -42,10 +42,10 @@ func TestRescanRepairsWatermarks(t *testing.T) {
 		"known, but gone": {`WITH gone AS (DELETE FROM queen.log_segments)
 			UPDATE queen.log_partitions SET log_start = last_offset + 1`, true},
 	}
+	shared := setupLeader(t)
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b := setupLeader(t)
+			b := shared.reset(t)
 			b.Fill("q", "a", 10, 2*time.Hour, time.Hour)
 			b.Fill("q", "b", 10, 3*time.Hour, time.Hour)
 			require.Equal(t, retention.Walk{Last: b.last(), Examined: 2, End: true}, b.walk(uuid.Nil, 10, true), "nothing to do")

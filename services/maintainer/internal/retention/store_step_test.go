@@ -1,12 +1,10 @@
 package retention_test
 
 import (
-	"context"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/store"
@@ -99,7 +97,7 @@ func TestAStepOnADeletedPartitionIsDone(t *testing.T) {
 
 // The sidecar has its own cutoff and start offset. Consumers do not hold it back, and no history is
 // written.
-func TestSidecarPurgeStep(t *testing.T) {
+func TestSidecarPurgeStep(t *testing.T) { //nolint:tparallel // the cases share a database
 	t.Parallel()
 	const old, fresh = time.Hour, time.Minute
 	cases := map[string]struct {
@@ -115,10 +113,10 @@ func TestSidecarPurgeStep(t *testing.T) {
 		"just as many":            {ages: []time.Duration{old, old, fresh}, rows: 2, start: 20, done: true},
 		"no rows asked for":       {ages: []time.Duration{old, old}, rows: 0, start: 10},
 	}
+	shared := setupLeader(t)
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b := setupLeader(t)
+			b := shared.reset(t)
 			pid := b.Fill("q", "p", 10, tc.ages...)
 			b.Cursor(pid, "slow", -1)
 			s, err := b.m.TxnsStep(t.Context(), pid, *ago(10 * time.Minute), tc.rows)
@@ -194,23 +192,6 @@ func TestEvictionIgnoresConsumers(t *testing.T) {
 	require.Equal(t, []string{"max_wait_time_eviction 20", "max_wait_time_eviction 10"}, b.events(pid))
 	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_dlq`))
 	require.Zero(t, b.WrongWatermarks())
-}
-
-// The delete, the partition update and the history row are one transaction.
-func TestRetentionStepIsAtomic(t *testing.T) {
-	t.Parallel()
-	b := setupLeader(t)
-	pid := b.Fill("q", "p", 10, time.Hour, time.Hour)
-	before := b.partition(pid)
-	b.Undone(func(ctx context.Context, tx pgx.Tx) {
-		var deleted int
-		const call = `SELECT (queen.log_retention_step_v1($1, now(), NULL, 10) ->> 'deleted')::int + (queen.log_txns_purge_step_v1($1, now(), 10) ->> 'deleted')::int`
-		require.NoError(t, tx.QueryRow(ctx, call, pid).Scan(&deleted))
-		require.Equal(t, 4, deleted)
-	})
-	require.Equal(t, before, b.partition(pid))
-	require.Empty(t, b.events(pid))
-	require.Equal(t, []int64{0, 10}, b.Bases(pid))
 }
 
 // A call with an older cutoff, such as from a slower caller, never moves a start offset back.

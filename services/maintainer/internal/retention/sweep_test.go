@@ -14,8 +14,7 @@ func TestStepsGoOnUntilThePartitionIsDone(t *testing.T) {
 		q := b.queue(fakeQueue{all: time.Hour})
 		partitions := b.addPartitions(q, 3, 25, 2*time.Hour)
 		partitions[1].txns = ago(15, time.Hour)
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		require.Zero(t, q.left())
 		require.Empty(t, partitions[1].txns)
 		var order []uuid.UUID
@@ -38,8 +37,7 @@ func TestPhasesStopAtTheirLimitAndResume(t *testing.T) {
 			l.txns = ago(1, time.Hour)
 		}
 		b.db.cost["RetentionStep"], b.db.cost["TxnsStep"] = 100*time.Millisecond, 100*time.Millisecond
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		for _, name := range []string{PhaseRetention, PhaseTxns} {
 			p := report.Phase(name)
 			require.True(t, p.Unfinished, name)
@@ -74,8 +72,7 @@ func TestBacklogOfOneQueueDoesNotHoldUpTheOthers(t *testing.T) {
 			b.addPartitions(q, 3, 5, 2*time.Hour)
 			small = append(small, q)
 		}
-		_, err := b.Once(t.Context())
-		require.NoError(t, err)
+		b.once()
 		for _, q := range small {
 			require.Zero(t, q.left())
 		}
@@ -105,14 +102,12 @@ func TestLockedPartitionIsCountedAndLeftToTheNextPass(t *testing.T) {
 		q := b.queue(fakeQueue{all: time.Hour})
 		partitions := b.addPartitions(q, 3, 5, 2*time.Hour)
 		partitions[0].locked = true
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		require.EqualValues(t, 1, report.Phase(PhaseRetention).TimedOut)
 		require.Equal(t, 5, q.left())
 		require.Len(t, b.db.named("RetentionStep"), 3, "not tried twice in one cycle")
 		partitions[0].locked = false
-		_, err = b.Once(t.Context())
-		require.NoError(t, err)
+		b.once()
 		require.Zero(t, q.left())
 	})
 }
@@ -133,16 +128,8 @@ func TestUnconsumedPartitionThatWasLockedIsTriedAgain(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		l := b.addPartitions(q, 1, 5, 2*time.Hour)[0]
-		go func() {
-			time.Sleep(20 * time.Minute) // by then it is checked every ten minutes
-			b.db.mu.Lock()
-			l.consumed, l.locked = 5, true
-			b.db.mu.Unlock()
-			time.Sleep(10 * time.Minute)
-			b.db.mu.Lock()
-			l.locked = false
-			b.db.mu.Unlock()
-		}()
+		b.after(20*time.Minute, func() { l.consumed, l.locked = 5, true }) // by then it is checked every ten minutes
+		b.after(30*time.Minute, func() { l.locked = false })
 		b.run(30*time.Minute + RecheckMax + b.cfg.Interval)
 		require.Zero(t, q.left())
 	})
@@ -169,20 +156,18 @@ var errFull = &pgconn.PgError{Code: "53100", Message: "disk full"}
 func TestRepeatedDatabaseWideErrorsAbortThePhase(t *testing.T) {
 	t.Parallel()
 	for partitions, gone := range map[int]bool{partitionErrors - 1: true, partitionErrors: false} {
-		t.Run("", func(t *testing.T) {
-			bubble(t, Config{}, func(t *testing.T, b *fixture) {
-				q := b.queue(fakeQueue{all: time.Hour})
-				for _, l := range b.addPartitions(q, partitions, 5, 4*time.Hour) {
-					l.broken = errFull
-				}
-				b.addPartitions(q, 1, 5, 4*time.Hour)
-				b.db.metrics = 1
-				report, err := b.Once(t.Context())
-				require.ErrorIs(t, err, errFull)
-				require.Equal(t, gone, q.left() == 5*partitions)
-				require.EqualValues(t, partitions, report.Phase(PhaseRetention).Failed)
-				require.Zero(t, b.db.metrics, "the other phases run")
-			})
+		bubbleCase(t, "", Config{}, func(t *testing.T, b *fixture) {
+			q := b.queue(fakeQueue{all: time.Hour})
+			for _, l := range b.addPartitions(q, partitions, 5, 4*time.Hour) {
+				l.broken = errFull
+			}
+			b.addPartitions(q, 1, 5, 4*time.Hour)
+			b.db.metrics = 1
+			report, err := b.Once(t.Context())
+			require.ErrorIs(t, err, errFull)
+			require.Equal(t, gone, q.left() == 5*partitions)
+			require.EqualValues(t, partitions, report.Phase(PhaseRetention).Failed)
+			require.Zero(t, b.db.metrics, "the other phases run")
 		})
 	}
 }
@@ -246,27 +231,8 @@ func TestRunOnceGetsPastAQueueOfLockedPartitions(t *testing.T) {
 		b.addPartitions(b.queue(fakeQueue{maxWait: time.Hour}), 1, 1, 2*time.Hour) // a due eviction must not stop the phase
 		next := b.queue(fakeQueue{all: time.Hour})
 		b.addPartitions(next, 3, 5, 2*time.Hour)
-		_, err := b.Once(t.Context())
-		require.NoError(t, err)
+		b.once()
 		require.Zero(t, next.left())
-	})
-}
-
-func TestFailingPartitionBacksOff(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *fixture) {
-		q := b.queue(fakeQueue{all: time.Hour})
-		l := b.addPartitions(q, 1, 5, 2*time.Hour)[0]
-		l.broken = errBroken
-		b.run(40 * time.Minute)
-		var waits []time.Duration
-		steps := since(b.began, b.db.named("RetentionStep"))
-		for i := range steps[1:] {
-			waits = append(waits, steps[i+1]-steps[i])
-		}
-		require.Equal(t, []time.Duration{
-			5 * time.Second, 10 * time.Second, 20 * time.Second, 40 * time.Second, 80 * time.Second, 160 * time.Second,
-			320 * time.Second, 10 * time.Minute, 10 * time.Minute,
-		}, waits)
 	})
 }
 
@@ -276,8 +242,7 @@ func TestLockTimeoutShortensLaterLockWaits(t *testing.T) {
 		for _, l := range b.addPartitions(q, 3, 1, 2*time.Hour) {
 			l.locked, l.txns = true, l.segments
 		}
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		for _, name := range []string{PhaseRetention, PhaseTxns} {
 			require.Equal(t, StepLockWait+2*ShortLockWait, report.Phase(name).Elapsed, name)
 		}
@@ -317,8 +282,7 @@ func TestRetryListDropsQueuesWithNothingDue(t *testing.T) {
 		require.Error(t, err)
 		require.Equal(t, 1, l.retention.retryList.n)
 		q.all = 0
-		_, err = l.pass(t.Context())
-		require.NoError(t, err)
+		b.must(l.pass(t.Context()))
 		require.Zero(t, l.retention.retryList.n)
 	})
 }
@@ -351,8 +315,7 @@ func TestSlowPageLeavesItsQueueToTheNextPass(t *testing.T) {
 		slow := b.queue(fakeQueue{all: time.Hour})
 		b.addPartitions(slow, 1, 1, 2*time.Hour)
 		b.db.fail(errSlow, "RetentionPage")
-		report, err := b.Once(t.Context())
-		require.NoError(t, err)
+		report := b.once()
 		require.EqualValues(t, 1, report.Phase(PhaseRetention).TimedOut)
 	})
 }

@@ -12,8 +12,7 @@ func (b *fixture) work(t *testing.T, q fakeQueue, step, phase string) (steps int
 	t.Helper()
 	b.addPartitions(b.queue(q), 1000, 1, 2*time.Hour)
 	b.db.cost[step] = 10 * time.Millisecond
-	report, err := b.Once(t.Context())
-	require.NoError(t, err)
+	report := b.once()
 	require.True(t, report.Phase(phase).Unfinished)
 	require.InDelta(t, PhaseTime, report.Phase(phase).Elapsed, float64(2*YieldMax))
 	return len(b.db.named(step))
@@ -32,13 +31,11 @@ func TestBacklogYieldsToOtherSessions(t *testing.T) {
 		"others seen now and then":  {func(now time.Time) bool { return now.UnixMilli()/100%5 == 0 }, flatOut/(1+YieldFactor) - 1, flatOut / 2},
 		"others that left long ago": {func(now time.Time) bool { return now.UnixMilli() < bubbleStart+100 }, flatOut/(1+YieldFactor) + 20, flatOut - 20},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{}, func(t *testing.T, b *fixture) {
-				b.db.others = c.others
-				steps := b.work(t, retained, "RetentionStep", PhaseRetention)
-				require.GreaterOrEqual(t, steps, c.least)
-				require.LessOrEqual(t, steps, c.most)
-			})
+		bubbleCase(t, name, Config{}, func(t *testing.T, b *fixture) {
+			b.db.others = c.others
+			steps := b.work(t, retained, "RetentionStep", PhaseRetention)
+			require.GreaterOrEqual(t, steps, c.least)
+			require.LessOrEqual(t, steps, c.most)
 		})
 	}
 }
@@ -68,31 +65,29 @@ func (b *fixture) passOf(l *leader) (report Report, yielded bool) {
 func TestNoPhaseYieldsWhileOneIsBehind(t *testing.T) {
 	t.Parallel()
 	for phase, step := range map[string]string{PhaseRetention: "SharedRetentionStep", PhaseTxns: "SharedTxnsStep"} {
-		t.Run(phase, func(t *testing.T) {
-			bubble(t, Config{}, func(t *testing.T, b *fixture) {
-				b.db.others, b.db.shallow = func(time.Time) bool { return true }, 50
-				b.db.cost[step] = 100 * time.Millisecond
-				q := b.queue(fakeQueue{all: time.Hour})
-				add := func(steps int) {
-					for _, l := range b.addPartitions(q, steps*sharedPartitions, 1, 2*time.Hour) {
-						l.txns = l.segments
-					}
+		bubbleCase(t, phase, Config{}, func(t *testing.T, b *fixture) {
+			b.db.others, b.db.shallow = func(time.Time) bool { return true }, 50
+			b.db.cost[step] = 100 * time.Millisecond
+			q := b.queue(fakeQueue{all: time.Hour})
+			add := func(steps int) {
+				for _, l := range b.addPartitions(q, steps*sharedPartitions, 1, 2*time.Hour) {
+					l.txns = l.segments
 				}
-				l := b.newLeader()
-				add(30)
-				for i, want := range []struct {
-					steps               int64
-					yielded, unfinished bool
-				}{{5, true, true}, {20, false, true}, {5, false, false}} {
-					report, yielded := b.passOf(l)
-					require.Equal(t, want.steps*sharedPartitions, report.Phase(phase).Partitions, "cycle %d", i)
-					require.Equal(t, want.yielded, yielded, "cycle %d", i)
-					require.Equal(t, want.unfinished, report.Phase(phase).Unfinished, "cycle %d", i)
-				}
-				add(2)
-				report, _ := b.passOf(l)
-				require.Equal(t, 2*(1+YieldFactor)*b.db.cost[step], report.Phase(phase).Elapsed, "it has caught up, and yields again")
-			})
+			}
+			l := b.newLeader()
+			add(30)
+			for i, want := range []struct {
+				steps               int64
+				yielded, unfinished bool
+			}{{5, true, true}, {20, false, true}, {5, false, false}} {
+				report, yielded := b.passOf(l)
+				require.Equal(t, want.steps*sharedPartitions, report.Phase(phase).Partitions, "cycle %d", i)
+				require.Equal(t, want.yielded, yielded, "cycle %d", i)
+				require.Equal(t, want.unfinished, report.Phase(phase).Unfinished, "cycle %d", i)
+			}
+			add(2)
+			report, _ := b.passOf(l)
+			require.Equal(t, 2*(1+YieldFactor)*b.db.cost[step], report.Phase(phase).Elapsed, "it has caught up, and yields again")
 		})
 	}
 }
@@ -131,8 +126,7 @@ func TestYieldSleepIsBounded(t *testing.T) {
 		b.db.others = func(time.Time) bool { return true }
 		b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 2, 1, 2*time.Hour)
 		b.db.cost["RetentionStep"] = 900 * time.Millisecond
-		_, err := b.Once(t.Context())
-		require.NoError(t, err)
+		b.once()
 		steps := b.db.named("RetentionStep")
 		require.Equal(t, YieldMax, steps[1].at.Sub(steps[0].at)-900*time.Millisecond)
 	})
