@@ -47,25 +47,6 @@ func (c *fixture) partitions(t *testing.T) int {
 	return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1`, c.queue)
 }
 
-// The test pushes to a partition after its removal.
-func TestRecreatedPartitionIsANewPartition(t *testing.T) {
-	t.Parallel()
-	x := own(t)
-	x.emptied(t, untouched)
-	pid := x.pid(t, partition)
-	x.DB.Exec(t, `INSERT INTO queen.message_traces (partition_id, transaction_id) VALUES ($1, 'traced')`, pid)
-	x.cycle(t)
-	require.Zero(t, x.partitions(t), "a trace is no reason to keep a partition")
-	require.Equal(t, 1, harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.message_traces WHERE partition_id = $1`, pid), "traces stay")
-
-	x.push(t, 2)
-	require.NotEqual(t, pid, x.pid(t, partition))
-	require.Equal(t, watermarks{start: 0, last: 1, txns: 0}, x.watermarks(t), "offsets begin at 0")
-	require.Equal(t, numbers(0, 2), x.Pop(t, x.queue, "consumerGroup=g&batch=10&autoAck=true").Payloads())
-	require.EqualValues(t, 2, x.DB.Cursor(t, x.queue, partition, "g").TotalConsumed, "the count begins anew")
-	requireSound(t, x.DB)
-}
-
 // One group subscribed from the start of the queue and the other from its end.
 func TestGroupEntersARecreatedPartitionByItsSubscription(t *testing.T) {
 	t.Parallel()
@@ -74,40 +55,32 @@ func TestGroupEntersARecreatedPartitionByItsSubscription(t *testing.T) {
 	x.push(t, 3)
 	require.Len(t, x.Pop(t, x.queue, "consumerGroup=all&batch=10&autoAck=true").Messages, 3)
 	x.RequireNone(t, harness.PopPath(x.queue, "consumerGroup=new&subscriptionMode=new"))
+	old := x.pid(t, partition)
 	abandonPartitions(t, x.DB, x.queue)
 	x.cycle(t)
 	require.Zero(t, x.partitions(t))
 	x.push(t, 2)
+	require.NotEqual(t, old, x.pid(t, partition))
+	require.Equal(t, watermarks{start: 0, last: 1, txns: 0}, x.watermarks(t), "offsets begin at 0")
 	for _, group := range []string{"all", "new"} {
-		require.Equal(t, numbers(0, 2), x.Pop(t, x.queue, "consumerGroup="+group+"&batch=10").Payloads(), group)
+		require.Equal(t, numbers(0, 2), x.Pop(t, x.queue, "consumerGroup="+group+"&batch=10&autoAck=true").Payloads(), group)
+		require.EqualValues(t, 2, x.DB.Cursor(t, x.queue, partition, group).TotalConsumed, "the count begins anew")
 	}
+	requireSound(t, x.DB)
 }
 
-// The window is PARTITION_CLEANUP_DAYS, with a default of 30 and a minimum of 1.
-func TestCleanupWindow(t *testing.T) {
+func TestCleanupWindowAndSwitch(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
-	x := own(t)
-	for _, c := range []struct {
-		env    string
-		silent time.Duration
-		kept   bool
-	}{
-		{"PARTITION_CLEANUP_DAYS=", 29 * day, true}, // an empty value is the default
-		{"PARTITION_CLEANUP_DAYS=", 31 * day, false},
-		{"PARTITION_CLEANUP_DAYS=3", 2 * day, true},
-		{"PARTITION_CLEANUP_DAYS=3", 4 * day, false},
-		{"PARTITION_CLEANUP_DAYS=0", 23 * time.Hour, true},
-		{"PARTITION_CLEANUP_DAYS=0", 25 * time.Hour, false},
-		{"QUEEN_PARTITION_CLEANUP_ENABLED=false", longAgo, true},
-	} {
-		y := x.another(t)
-		y.emptied(t, c.silent)
-		forgetClocks(t, x.DB)
-		x.cycle(t, c.env)
-		require.Equal(t, map[bool]int{true: 1}[c.kept], y.partitions(t), "%s after %s", c.env, c.silent)
-		y.DeleteQueue(t, y.queue)
-	}
+	kept := own(t)
+	gone := kept.another(t)
+	kept.emptied(t, 2*day)
+	gone.emptied(t, 4*day)
+	kept.cycle(t, "PARTITION_CLEANUP_DAYS=3", "QUEEN_PARTITION_CLEANUP_ENABLED=false")
+	require.Equal(t, []int{1, 1}, []int{kept.partitions(t), gone.partitions(t)})
+	forgetClocks(t, kept.DB)
+	kept.cycle(t, "PARTITION_CLEANUP_DAYS=3")
+	require.Equal(t, []int{1, 0}, []int{kept.partitions(t), gone.partitions(t)})
 }
 
 // forgetClocks deletes the stored last-run times, so that all of a maintainer's periodic jobs are

@@ -132,8 +132,7 @@ func (c *fixture) push(t *testing.T, n int) []string {
 // together stores n messages as one segment.
 func (c *fixture) together(t *testing.T, n int) []string {
 	t.Helper()
-	ids := c.PushTogether(t, c.queue, partition, n)
-	return ids
+	return c.PushTogether(t, c.queue, partition, n)
 }
 
 // consume lets a group read n messages and commit them.

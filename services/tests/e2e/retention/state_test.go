@@ -79,37 +79,11 @@ func (c *fixture) requireStart(t *testing.T, want int) {
 	requireSound(t, c.DB)
 }
 
-// event is one row of the retention history.
-type event struct {
-	Type     string
-	Messages int64
-}
-
-// history lists what the steps on one partition removed from it, oldest first.
-func history(t *testing.T, db *harness.Database, pid string) []event {
-	t.Helper()
-	rows, err := db.Pool.Query(t.Context(),
-		`SELECT retention_type, messages_deleted FROM queen.retention_history WHERE partition_id = $1 ORDER BY id`, pid)
-	require.NoError(t, err)
-	defer rows.Close()
-	events := []event{}
-	for rows.Next() {
-		var e event
-		require.NoError(t, rows.Scan(&e.Type, &e.Messages))
-		events = append(events, e)
-	}
-	require.NoError(t, rows.Err())
-	return events
-}
-
 // removed sums the messages that each rule removed from the test's partition.
 func (c *fixture) removed(t *testing.T) map[string]int64 {
 	t.Helper()
-	sum := map[string]int64{}
-	for _, e := range history(t, c.DB, c.pid(t, partition)) {
-		sum[e.Type] += e.Messages
-	}
-	return sum
+	return harness.Value[map[string]int64](t, c.DB, `SELECT COALESCE(jsonb_object_agg(retention_type, n), '{}') FROM (
+		SELECT retention_type, sum(messages_deleted) AS n FROM queen.retention_history WHERE partition_id = $1 GROUP BY 1) AS h`, c.pid(t, partition))
 }
 
 // unsound lists the partitions whose watermarks and rows disagree. It is one statement with one
@@ -161,13 +135,5 @@ LIMIT 10`
 // have no gap, and the history accounts for what is missing.
 func requireSound(t *testing.T, db *harness.Database) {
 	t.Helper()
-	rows, err := db.Pool.Query(t.Context(), unsound)
-	require.NoError(t, err)
-	defer rows.Close()
-	for rows.Next() {
-		var what string
-		require.NoError(t, rows.Scan(&what))
-		require.Fail(t, what)
-	}
-	require.NoError(t, rows.Err())
+	require.Empty(t, harness.Value[[]string](t, db, `SELECT ARRAY(`+unsound+`)`))
 }
