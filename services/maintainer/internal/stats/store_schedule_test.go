@@ -93,19 +93,16 @@ func TestARefreshThatFailsIsDueAgain(t *testing.T) {
 func TestARefreshBoundsItsStatements(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	require.NoError(t, b.DB.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			for name, want := range map[string]string{"statement_timeout": "5s", "idle_in_transaction_session_timeout": "5s"} {
-				var locked bool
-				var got string
-				require.NoError(t, tx.QueryRow(ctx, `SELECT queen.log_stats_lock_v1()`).Scan(&locked))
-				require.True(t, locked)
-				require.NoError(t, tx.QueryRow(ctx, `SHOW `+name).Scan(&got))
-				require.Equal(t, want, got, name)
-			}
-			return nil
-		})
-	}))
+	b.InTx(func(ctx context.Context, tx pgx.Tx) {
+		var locked bool
+		require.NoError(t, tx.QueryRow(ctx, `SELECT queen.log_stats_lock_v1()`).Scan(&locked))
+		require.True(t, locked)
+		for _, name := range []string{"statement_timeout", "idle_in_transaction_session_timeout"} {
+			var got string
+			require.NoError(t, tx.QueryRow(ctx, `SHOW `+name).Scan(&got))
+			require.Equal(t, "5s", got, name)
+		}
+	})
 	var after string
 	b.One([]any{&after}, `SHOW statement_timeout`)
 	require.Equal(t, "35s", after, "for the transaction only")
@@ -152,18 +149,9 @@ func TestADeletionWaitsForTheRefresh(t *testing.T) {
 	b := setup(t)
 	b.Queued(sqltest.Fresh("q", "p", 1))
 	deleted := make(chan error, 1)
-	require.NoError(t, b.DB.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, `SELECT queen.log_refresh_all_stats_v1()`); err != nil {
-				return err
-			}
-			go func() {
-				err := b.Try(`SELECT queen.delete_queue_v1($1)`, "q")
-				deleted <- err
-			}()
-			return sqltest.WaitUntilBlocked(ctx, tx, 1)
-		})
-	}))
+	b.WhileRunning(refreshNow, func() {
+		go func() { deleted <- b.Try(`SELECT queen.delete_queue_v1($1)`, "q") }()
+	})
 	require.NoError(t, <-deleted)
 	require.Empty(t, b.keys("queue"))
 }
@@ -176,23 +164,15 @@ func TestConcurrentRefreshesSerialiseRollups(t *testing.T) {
 	b.Configure("q", `{"namespace": "n", "task": "t"}`)
 	b.refresh()
 	refreshed := make(chan error, 1)
-	require.NoError(t, b.DB.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, `SELECT 1 FROM queen.stats WHERE stat_type = 'system' FOR NO KEY UPDATE`); err != nil {
-				return err
-			}
-			go func() {
-				err := b.Try(refreshNow)
-				refreshed <- err
-			}()
-			if err := sqltest.WaitUntilBlocked(ctx, tx, 1); err != nil {
-				return err
-			}
-			tag, err := tx.Exec(ctx, `SELECT 1 FROM queen.stats WHERE stat_type IN ('namespace', 'task') FOR UPDATE SKIP LOCKED`)
-			require.EqualValues(t, 2, tag.RowsAffected())
-			return err
-		})
-	}))
+	b.InTx(func(ctx context.Context, tx pgx.Tx) {
+		_, err := tx.Exec(ctx, `SELECT 1 FROM queen.stats WHERE stat_type = 'system' FOR NO KEY UPDATE`)
+		require.NoError(t, err)
+		go func() { refreshed <- b.Try(refreshNow) }()
+		require.NoError(t, sqltest.WaitUntilBlocked(ctx, tx, 1))
+		tag, err := tx.Exec(ctx, `SELECT 1 FROM queen.stats WHERE stat_type IN ('namespace', 'task') FOR UPDATE SKIP LOCKED`)
+		require.NoError(t, err)
+		require.EqualValues(t, 2, tag.RowsAffected())
+	})
 	require.NoError(t, <-refreshed)
 }
 
