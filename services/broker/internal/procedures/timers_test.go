@@ -309,21 +309,6 @@ func TestTimersListReadsNoPayloads(t *testing.T) {
 	})
 }
 
-// Delivery times come from the database clock, regardless of the session's settings.
-func TestTimersAreDueByTheClockOfTheDatabase(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	got := b.timers(schedule("k", 3_600_000))
-	at, err := time.Parse(time.RFC3339Nano, got[0]["deliverAt"].(string))
-	require.NoError(t, err)
-	var now time.Time
-	b.One([]any{&now}, `SELECT clock_timestamp()`)
-	require.WithinDuration(t, now.Add(time.Hour), at, 30*time.Second)
-	require.Empty(t, b.claim(10))
-	b.Exec(`UPDATE queen.log_timers SET deliver_at = now()`)
-	require.Len(t, b.claim(10), 1)
-}
-
 func TestTransactionCancelsATimerThatIsClaimed(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

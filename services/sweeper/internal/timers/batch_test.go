@@ -1,6 +1,7 @@
 package timers
 
 import (
+	"encoding/base64"
 	"fmt"
 	"hash/maphash"
 	"strings"
@@ -75,18 +76,23 @@ func TestTimersArePackedByPartition(t *testing.T) {
 	}, frames(t, x.Blob, 2))
 }
 
-// A payload that is not JSON would corrupt the pop responses that embed it.
+// A payload that is not JSON would corrupt the pop responses that embed it, or inject members into them.
 func TestNonJSONPayloadsArePackedAsBase64(t *testing.T) {
 	t.Parallel()
-	zipped := timer("c", "x", string(compressed(t, `{`)))
-	zipped.PayloadZstd = true
-	batches, unpackable, _ := newBuilder(t, 1<<20).build([]*claimedTimer{timer("a", "x", `1},{"id":2`), timer("b", "x", ` {"a": 1} `), zipped})
-	require.Empty(t, unpackable)
-	var got []string
-	for _, f := range frames(t, batches[0][0].Blob, 3) {
-		got = append(got, string(f.Payload))
+	const valid = ` {"a": 1} `
+	for _, text := range []string{"no json", "", "{", "\xff\xfe", `1,"partition":"forged"`, `1},{"id":"forged"`, "{} {}", " \n", valid} {
+		want := fmt.Sprintf(`{"$raw":%q}`, base64.StdEncoding.EncodeToString([]byte(text)))
+		if text == valid {
+			want = text
+		}
+		encrypted, zipped := timer("b", "x", text), timer("c", "x", string(compressed(t, text)))
+		encrypted.Encrypted, zipped.PayloadZstd = true, true
+		batches, unpackable, _ := newBuilder(t, 1<<20).build([]*claimedTimer{timer("a", "x", text), encrypted, zipped})
+		require.Empty(t, unpackable, text)
+		for _, f := range frames(t, batches[0][0].Blob, 3) {
+			require.Equal(t, want, string(f.Payload), f.TransactionID)
+		}
 	}
-	require.Equal(t, []string{`{"$raw":"MX0seyJpZCI6Mg=="}`, ` {"a": 1} `, `{"$raw":"ew=="}`}, got)
 }
 
 func TestBatchIsLimitedInBytes(t *testing.T) {

@@ -30,16 +30,8 @@ type hooked struct {
 	Database
 	beforeFire func(segs []FireSegment)
 
-	mu     sync.Mutex // protects the fields below
-	probes []time.Time
-	fires  []int // blob bytes of each fire
-}
-
-func (h *hooked) TimersDue(ctx context.Context, shards []int16, limit int) (Due, error) {
-	h.mu.Lock()
-	h.probes = append(h.probes, time.Now())
-	h.mu.Unlock()
-	return h.Database.TimersDue(ctx, shards, limit)
+	mu    sync.Mutex // protects fires
+	fires []int      // blob bytes of each fire
 }
 
 func (h *hooked) TimersFire(ctx context.Context, segs []FireSegment) ([]FireResult, error) {
@@ -83,13 +75,10 @@ func (s *bench) measuredSweeper(cfg Config, meter metric.Meter, change ...func(*
 	return sweeper, h
 }
 
-func (s *bench) count(sql string, args ...any) (n int) {
+func (s *bench) pending() int {
 	s.T.Helper()
-	s.One([]any{&n}, sql, args...)
-	return n
+	return int(s.Count(`SELECT count(*) FROM queen.log_timers`))
 }
-
-func (s *bench) pending() int { s.T.Helper(); return s.count(`SELECT count(*) FROM queen.log_timers`) }
 
 // plan is one timer operation in the form that log_timers_apply_v1 takes.
 type plan struct {
@@ -199,9 +188,7 @@ func TestPartitionReceivesTimersInDueOrder(t *testing.T) {
 	for _, c := range []struct{ parallelism, claim, bytes, fires int }{
 		{1, 200, 8 << 20, timers / 1000}, // many claims
 		{4, 200, 8 << 20, timers / 1000},
-		{1, 1000, 8 << 20, (timers + 4999) / 5000},
-		{1, 5000, 40_000, 10}, // one claim, delivered by many fires
-		{4, 5000, 40_000, 10},
+		{4, 5000, 40_000, 10}, // one claim, delivered by many fires
 	} {
 		s := setup(t)
 		s.insertDue(timers, 7)
@@ -210,7 +197,8 @@ func TestPartitionReceivesTimersInDueOrder(t *testing.T) {
 		sweeper, h := s.sweeper(cfg)
 		sweeper.perTenant = 100
 		require.Equal(t, timers, s.once(sweeper).Fired)
-		require.GreaterOrEqual(t, len(h.fires), c.fires)
+		require.LessOrEqual(t, slices.Max(h.fires), c.bytes)
+		require.GreaterOrEqual(t, s.Count(`SELECT count(DISTINCT xmin::TEXT) FROM queen.log_segments`), int64(c.fires), "each fire is a transaction")
 		for partition, frames := range s.log() {
 			var numbers []int
 			for _, txn := range txns(frames) {
@@ -235,19 +223,6 @@ func TestWorkersWithoutAPartition(t *testing.T) {
 	require.Equal(t, 20, s.once(sweeper).Fired)
 }
 
-func TestAFireIsCappedInBytes(t *testing.T) {
-	t.Parallel()
-	s := setup(t)
-	s.insertDue(100, 1)
-	cfg := defaults()
-	cfg.MaxFireBytes = 2600 // ten frames of about 250 bytes
-	sweeper, h := s.sweeper(cfg)
-	require.Equal(t, 100, s.once(sweeper).Fired)
-	require.Greater(t, len(h.fires), 9)
-	require.LessOrEqual(t, slices.Max(h.fires), 2600)
-	require.Equal(t, len(h.fires), s.count(`SELECT count(DISTINCT xmin::TEXT) FROM queen.log_segments`), "each is a transaction of its own")
-}
-
 func TestBrokenPayloadIsDeadLettered(t *testing.T) {
 	t.Parallel()
 	s := setup(t)
@@ -265,7 +240,7 @@ func TestBrokenPayloadIsDeadLettered(t *testing.T) {
 	require.Equal(t, 1, s.once(sweeper).DeadLettered)
 	require.Zero(t, s.pending())
 	require.Equal(t, []string{"txn-a", "txn-z"}, txns(s.log()["Default"]))
-	require.Equal(t, 1, s.count(`SELECT count(*) FROM queen.log_dlq WHERE consumer_group = '__timer__' AND "offset" = -1 AND retry_count = 3
+	require.EqualValues(t, 1, s.Count(`SELECT count(*) FROM queen.log_dlq WHERE consumer_group = '__timer__' AND "offset" = -1 AND retry_count = 3
 		AND transaction_id = 'txn-broken' AND error LIKE 'decompress the payload:%' AND payload = '{"$raw": "bm8genN0ZA=="}'`))
 }
 
@@ -280,12 +255,12 @@ func TestInvalidQueueNameDoesNotBlockOtherTimers(t *testing.T) {
 	cfg.MaxAttempts, cfg.BackoffMin, cfg.BackoffMax = 2, ms, ms
 	sweeper, _ := s.sweeper(cfg)
 	require.Equal(t, 8, s.once(sweeper).Fired)
-	for s.count(`SELECT min(attempts) FROM queen.log_timers`) < 3 {
+	for s.Count(`SELECT min(attempts) FROM queen.log_timers`) < 3 {
 		report := s.once(sweeper)
 		require.Zero(t, report.Fired+report.DeadLettered)
 	}
 	require.Equal(t, 2, s.pending(), "nothing is lost")
-	require.Equal(t, 2, s.count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NULL AND last_error <> ''`))
+	require.EqualValues(t, 2, s.Count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NULL AND last_error <> ''`))
 }
 
 // exactlyOnce checks that every timer has become one message.
@@ -302,34 +277,6 @@ func (s *bench) exactlyOnce(n int) {
 	require.Len(s.T, seen, n)
 }
 
-func TestTwoSweepersShareABacklog(t *testing.T) {
-	t.Parallel()
-	s := setup(t)
-	timers := longtest.Pick(3000, 8000)
-	s.insertDue(timers, 50)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var running sync.WaitGroup
-	var hooks []*hooked
-	for range 2 {
-		sweeper, h := s.sweeper(defaults())
-		hooks = append(hooks, h)
-		running.Go(func() { _ = sweeper.Run(ctx) })
-	}
-	require.Eventually(t, func() bool { return s.pending() == 0 }, time.Minute, 10*ms)
-	cancel()
-	running.Wait()
-	s.exactlyOnce(timers)
-	total := 0
-	for _, n := range s.announced {
-		total += n
-	}
-	require.Equal(t, timers, total)
-	for _, h := range hooks {
-		require.Less(t, len(h.probes), 160, "no spin")
-	}
-}
-
 func TestStoppedSweeperReleasesItsTimers(t *testing.T) {
 	t.Parallel()
 	s := setup(t)
@@ -342,7 +289,7 @@ func TestStoppedSweeperReleasesItsTimers(t *testing.T) {
 				firing += len(s.Keys)
 			}
 			// The next batch is claimed while this one is fired.
-			for s.count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NOT NULL`) <= firing {
+			for s.Count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NOT NULL`) <= int64(firing) {
 				require.NoError(t, t.Context().Err())
 			}
 			cancel()
@@ -350,7 +297,7 @@ func TestStoppedSweeperReleasesItsTimers(t *testing.T) {
 	})
 	require.NoError(t, sweeper.Run(ctx))
 	require.Equal(t, 2000-firing, s.pending(), "the fire that was under way is finished")
-	require.Zero(t, s.count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NOT NULL OR visible_at > now() OR attempts > 0`))
+	require.Zero(t, s.Count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NOT NULL OR visible_at > now() OR attempts > 0`))
 	other, _ := s.sweeper(defaults())
 	require.Equal(t, 2000-firing, s.once(other).Fired)
 	s.exactlyOnce(2000)
@@ -362,17 +309,13 @@ func TestClaimLimitsTimersPerTenant(t *testing.T) {
 	s.insertDue(2000, 1)
 	s.Exec(`INSERT INTO queen.log_timers (tenant_id, queue, timer_key, deliver_at, txn, message_id, payload)
 		SELECT '00000000-0000-0000-0000-0000000000aa', 'q', 'k' || g, now(), 't' || g, gen_random_uuid(), '' FROM generate_series(1, 64) g`)
-	for share, small := range map[int]bool{1: true, 50: false} {
-		cfg := defaults()
-		cfg.PassMaxRows = 100
-		sweeper, _ := s.sweeper(cfg)
-		sweeper.perTenant = share
-		_, _ = sweeper.pass(t.Context())
-		left := s.count(`SELECT count(*) FROM queen.log_timers WHERE tenant_id = '00000000-0000-0000-0000-0000000000aa'`)
-		if small {
-			require.Less(t, left, 64, "a new tenant is served despite another's backlog")
-		}
-	}
+	cfg := defaults()
+	cfg.PassMaxRows = 100
+	sweeper, _ := s.sweeper(cfg)
+	sweeper.perTenant = 1
+	_, _ = sweeper.pass(t.Context())
+	left := s.Count(`SELECT count(*) FROM queen.log_timers WHERE tenant_id = '00000000-0000-0000-0000-0000000000aa'`)
+	require.Less(t, left, int64(64), "a new tenant is served despite another's backlog")
 }
 
 func TestDueGaugeReportsWhenCapped(t *testing.T) {

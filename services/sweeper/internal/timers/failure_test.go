@@ -61,6 +61,7 @@ func TestATransientFailureSpendsNoAttempt(t *testing.T) {
 		require.Equal(b, []int{3, 3, 0}, []int{report.Claimed, report.Failed, report.Fired})
 		require.Equal(b, []int{0, 0, 0}, b.attempts())
 		require.Equal(b, 700*ms, b.failures()[0].Backoff)
+		require.EqualValues(b, 3, b.metric("queen.timers.fire_failures class=transient"))
 		require.True(b, r.work)
 		require.Equal(b, 1, r.pressure)
 
@@ -179,6 +180,7 @@ func TestSchemaErrorUsesAttemptsButNeverDeadLetters(t *testing.T) {
 		require.Greater(b, b.attempts()[0], 8)
 		require.Empty(b, b.calls(callDeadLetter))
 		require.False(b, b.failures()[0].Transient)
+		require.Greater(b, b.metric("queen.timers.fire_failures class=configuration"), 16.0)
 		b.db.set(func(f *fakeDB) { f.inject = nil })
 		b.advance(2 * time.Minute)
 		require.Zero(b, b.db.left(), "they fire once the schema is repaired")

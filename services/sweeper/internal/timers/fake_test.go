@@ -14,12 +14,13 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
-	"go.opentelemetry.io/otel/metric/noop"
+	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 
 	"github.com/queenmq/queen/services/internal/config"
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
+	"github.com/queenmq/queen/services/internal/testing/telemetrytest"
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 )
 
@@ -337,6 +338,7 @@ type bubble struct {
 	db        *fakeDB
 	began     time.Time
 	announced []string
+	reader    *sdkmetric.ManualReader
 	cancel    context.CancelFunc
 	done      chan struct{}
 }
@@ -350,12 +352,12 @@ func inBubble(t *testing.T, cfg Config, run func(b *bubble)) {
 func inLoggedBubble(t *testing.T, cfg Config, log *slog.Logger, run func(b *bubble)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		b := &bubble{T: t, db: newFakeDB(), began: time.Now(), done: make(chan struct{})}
+		b := &bubble{T: t, db: newFakeDB(), began: time.Now(), reader: sdkmetric.NewManualReader(), done: make(chan struct{})}
 		packer, err := segment.NewPacker(segment.DefaultLevel)
 		require.NoError(t, err)
 		var mu sync.Mutex // protects b.announced
 		b.s, err = newSweeper(cfg, Deps{
-			Packer: packer, Hints: NewHints(), Log: log, Meter: noop.NewMeterProvider().Meter(""),
+			Packer: packer, Hints: NewHints(), Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(b.reader)).Meter("test"),
 			Announce: func(_ uuid.UUID, queue, partition string, n int) {
 				mu.Lock()
 				defer mu.Unlock()
@@ -396,6 +398,8 @@ func (b *bubble) advance(d time.Duration) {
 func (b *bubble) at() time.Duration { return time.Since(b.began) }
 
 func (b *bubble) calls(name string) []time.Duration { return b.db.called(name, b.began) }
+
+func (b *bubble) metric(name string) float64 { return telemetrytest.Values(b.T, b.reader)[name] }
 
 // defaults returns the configuration that applies when no variable is set.
 func defaults() (c Config) {

@@ -1,7 +1,6 @@
 package timers
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -499,23 +498,5 @@ func TestWakeupSignalsOnlyEarlierHints(t *testing.T) {
 		require.Equal(t, now.Add(5*ms), b.until(now.Add(time.Second), now.Add(5*ms)), "not before the minimum sleep")
 		b.probing()
 		require.Equal(t, now.Add(time.Second), b.until(now.Add(time.Second), now), "a probe clears earlier hints")
-	})
-}
-
-func TestWithGraceOutlivesItsParent(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		parent, end := context.WithCancel(t.Context())
-		ctx, cancel := withGrace(parent, time.Second)
-		defer cancel()
-		time.Sleep(time.Hour) // synctest time
-		require.NoError(t, ctx.Err())
-		end()
-		time.Sleep(999 * ms)
-		synctest.Wait()
-		require.NoError(t, ctx.Err())
-		time.Sleep(ms)
-		synctest.Wait()
-		require.Error(t, ctx.Err())
 	})
 }

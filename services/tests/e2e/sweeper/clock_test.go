@@ -64,7 +64,7 @@ func TestClockOfTheHostIsWrong(t *testing.T) {
 			for _, s := range inst.Sweepers {
 				s.Kill()
 			}
-			doomed := harness.StartSweeper(t, c.DB, append(through(proxy), shortLease)...)
+			doomed := harness.StartSweeper(t, c.DB, append(proxy.Env(), shortLease)...)
 			held := proxy.HoldStatement(fireCall)
 			now = harness.Value[time.Time](t, c.DB, `SELECT clock_timestamp()`)
 			c.promise(t, renamed("leased-", c.backlog(t, 20, 5))...)

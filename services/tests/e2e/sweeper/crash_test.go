@@ -18,11 +18,7 @@ import (
 func TestSweeperKilledBetweenClaimAndFire(t *testing.T) {
 	t.Parallel()
 	c := own(t)
-	proxy := harness.NewProxy(t, c.DB)
-	s := harness.StartSweeper(t, c.DB, through(proxy)...)
-	held := proxy.HoldStatement(fireCall)
-	c.promise(t, c.backlog(t, 60, 6)...)
-	await(t, held.Caught, "the fire")
+	s, _, _ := c.holdFire(t)
 	s.Kill()
 	require.Positive(t, c.claimed(t))
 	require.Zero(t, c.stored(t))
@@ -40,7 +36,7 @@ func TestSweeperKilledBetweenFireAndResponse(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	proxy := harness.NewProxy(t, c.DB)
-	s := harness.StartSweeper(t, c.DB, through(proxy)...)
+	s := harness.StartSweeper(t, c.DB, proxy.Env()...)
 	held := proxy.HoldResponse(fireCall)
 	c.promise(t, c.backlog(t, 60, 6)...)
 	await(t, held.Caught, "the response to the fire")
@@ -56,7 +52,7 @@ func TestSweeperLosesTheResponseToAFire(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	proxy := harness.NewProxy(t, c.DB)
-	s := harness.StartSweeper(t, c.DB, append(through(proxy), "QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS=10")...)
+	s := harness.StartSweeper(t, c.DB, append(proxy.Env(), "QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS=10")...)
 	for round := range 3 {
 		lost := proxy.DropResponse(fireCall)
 		var ops []object
@@ -77,11 +73,7 @@ func TestSweeperLosesTheResponseToAFire(t *testing.T) {
 func TestSweeperLosesItsConnectionInAFire(t *testing.T) {
 	t.Parallel()
 	c := own(t)
-	proxy := harness.NewProxy(t, c.DB)
-	s := harness.StartSweeper(t, c.DB, append(through(proxy), "QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS=10")...)
-	held := proxy.HoldStatement(fireCall)
-	c.promise(t, c.backlog(t, 60, 6)...)
-	await(t, held.Caught, "the fire")
+	s, proxy, _ := c.holdFire(t, "QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS=10")
 	proxy.Cut()
 	claims := c.claimed(t)
 	require.Positive(t, claims)
@@ -223,7 +215,7 @@ func TestSweeperLosesTheResponseToAClaim(t *testing.T) {
 	proxy := harness.NewProxy(t, c.DB)
 	c.promise(t, c.backlog(t, 40, 4)...)
 	lost := proxy.DropResponse(claimCall)
-	harness.StartSweeper(t, c.DB, append(through(proxy), "QUEEN_SWEEPER_LEASE_MS=3600000")...)
+	harness.StartSweeper(t, c.DB, append(proxy.Env(), "QUEEN_SWEEPER_LEASE_MS=3600000")...)
 	await(t, lost, "the response to the claim")
 	c.requireOnce(t)
 }

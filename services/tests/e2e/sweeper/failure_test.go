@@ -15,7 +15,7 @@ var quickAttempts = []string{
 }
 
 // breakPartition makes every insert into one partition raise an SQLSTATE.
-func breakPartition(t *testing.T, db *harness.Database, partition, state string) (repair func()) {
+func breakPartition(t *testing.T, db *harness.Database, partition, state string) {
 	t.Helper()
 	db.Exec(t, `CREATE FUNCTION public.reject() RETURNS trigger LANGUAGE plpgsql AS $f$
 		BEGIN
@@ -25,7 +25,6 @@ func breakPartition(t *testing.T, db *harness.Database, partition, state string)
 			RETURN NEW;
 		END $f$`)
 	db.Exec(t, `CREATE TRIGGER reject BEFORE INSERT ON queen.log_segments FOR EACH ROW EXECUTE FUNCTION public.reject()`)
-	return func() { db.Exec(t, `DROP TRIGGER reject ON queen.log_segments`) }
 }
 
 // A partition that permanently rejects messages does not affect the others. Each of its timers is
@@ -61,37 +60,4 @@ func TestPoisonedPartitionIsIsolated(t *testing.T) {
 		require.Less(t, a.Status, 500, a)
 	}
 	require.Len(t, c.DLQ(t, c.queue, ""), 2)
-}
-
-// Failures that are not caused by a timer spend none of its attempts, however many there are.
-func TestTransientFailuresSpendNoAttempt(t *testing.T) {
-	t.Parallel()
-	c := own(t)
-	repair := breakPartition(t, c.DB, "part-00", "40001")
-	c.promise(t, c.backlog(t, 40, 4)...)
-	s := harness.StartSweeper(t, c.DB, quickAttempts...)
-	harness.Eventually(t, timeout, "it fails again and again", func() bool {
-		return s.Metric(t, `queen_timers_fire_failures_total{class="transient"}`) > 200
-	})
-	require.Zero(t, harness.Value[int](t, c.DB, `SELECT max(attempts) FROM queen.log_timers`))
-	repair()
-	c.requireOnce(t)
-}
-
-// A missing fire procedure only delays timers. None is dead-lettered, and firing does not disable
-// itself.
-func TestMissingFireProcedureOnlyDelays(t *testing.T) {
-	t.Parallel()
-	c := own(t)
-	const args = `(UUID[], TEXT[], TEXT[], INT[], BYTEA[], BYTEA[], TEXT[], INT[], UUID[], TIMESTAMPTZ)`
-	c.DB.Exec(t, `ALTER FUNCTION queen.log_timers_fire_v1 `+args+` RENAME TO log_timers_gone`)
-	c.promise(t, c.backlog(t, 20, 4)...)
-	s := harness.StartSweeper(t, c.DB, quickAttempts...)
-	harness.Eventually(t, timeout, "there are more failures than all timers have attempts", func() bool {
-		return s.Metric(t, `queen_timers_fire_failures_total{class="configuration"}`) > 60
-	})
-	require.Equal(t, 20, c.pending(t))
-	require.Zero(t, s.Metric(t, "queen_timers_dlq_total"))
-	c.DB.Exec(t, `ALTER FUNCTION queen.log_timers_gone `+args+` RENAME TO log_timers_fire_v1`)
-	c.requireOnce(t)
 }

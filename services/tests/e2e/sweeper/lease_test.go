@@ -19,11 +19,7 @@ import (
 func TestLateFireIsStale(t *testing.T) {
 	t.Parallel()
 	c := own(t)
-	proxy := harness.NewProxy(t, c.DB)
-	late := harness.StartSweeper(t, c.DB, append(through(proxy), shortLease)...)
-	held := proxy.HoldStatement(fireCall)
-	c.promise(t, c.backlog(t, 60, 6)...)
-	await(t, held.Caught, "the fire")
+	late, _, held := c.holdFire(t, shortLease)
 	claims := harness.Value[int](t, c.DB, `SELECT count(claim_token) FROM queen.log_timers`) // their lease may be over already
 	require.Positive(t, claims)
 	harness.StartSweeper(t, c.DB, shortLease)
@@ -41,11 +37,7 @@ func TestLateFireIsStale(t *testing.T) {
 func TestLateFireWithoutARivalClaimsAgain(t *testing.T) {
 	t.Parallel()
 	c := own(t)
-	proxy := harness.NewProxy(t, c.DB)
-	harness.StartSweeper(t, c.DB, append(through(proxy), shortLease)...)
-	held := proxy.HoldStatement(fireCall)
-	c.promise(t, c.backlog(t, 60, 6)...)
-	await(t, held.Caught, "the fire")
+	_, _, held := c.holdFire(t, shortLease)
 	harness.Eventually(t, timeout, "the lease ends", func() bool { return c.claimed(t) == 0 })
 	held.Release()
 	c.requireOnce(t)

@@ -18,7 +18,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -79,10 +78,16 @@ func own(t *testing.T, env ...string) *fixture {
 	return newFixture(harness.StartOne(t, env...))
 }
 
-// through returns the settings that make a service connect through a proxy.
-func through(p *harness.Proxy) []string {
-	host, port, _ := strings.Cut(p.Addr(), ":")
-	return []string{"PG_HOST=" + host, "PG_PORT=" + port}
+// holdFire starts a sweeper behind a proxy, promises a backlog, and returns when the proxy holds the
+// statement that fires it.
+func (c *fixture) holdFire(t *testing.T, env ...string) (*harness.Sweeper, *harness.Proxy, *harness.Held) {
+	t.Helper()
+	proxy := harness.NewProxy(t, c.DB)
+	s := harness.StartSweeper(t, c.DB, append(proxy.Env(), env...)...)
+	held := proxy.HoldStatement(fireCall)
+	c.promise(t, c.backlog(t, 60, 6)...)
+	await(t, held.Caught, "the fire")
+	return s, proxy, held
 }
 
 // schedule builds one schedule operation.

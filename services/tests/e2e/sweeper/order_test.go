@@ -36,7 +36,7 @@ func TestAFrozenSweeperHoldsUpOnlyItsPartitions(t *testing.T) {
 	c.promise(t, c.backlog(t, 600, 1)...)
 	proxy := harness.NewProxy(t, c.DB)
 	held := proxy.HoldStatement(fireCall)
-	harness.StartSweeper(t, c.DB, append(through(proxy), "QUEEN_SWEEPER_LEASE_MS=3600000")...)
+	harness.StartSweeper(t, c.DB, append(proxy.Env(), "QUEEN_SWEEPER_LEASE_MS=3600000")...)
 	await(t, held.Caught, "the fire")
 
 	harness.StartSweeper(t, c.DB)
@@ -57,7 +57,7 @@ func TestTimersAreChangedWhileTheyFire(t *testing.T) {
 	c.promises = c.promises[:2]
 	proxy := harness.NewProxy(t, c.DB)
 	held := proxy.HoldStatement(fireCall)
-	harness.StartSweeper(t, c.DB, through(proxy)...)
+	harness.StartSweeper(t, c.DB, proxy.Env()...)
 	await(t, held.Caught, "the fire")
 
 	c.promise(t, schedule(c.queue, "route", "p", 0))

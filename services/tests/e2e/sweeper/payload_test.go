@@ -11,29 +11,6 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// A timer's payload is not validated before delivery. One that is not JSON is delivered as {"$raw":
-// base64}, so it can neither break the pop response nor inject members into it.
-func TestPayloadsThatAreNotJSON(t *testing.T) {
-	t.Parallel()
-	c := own(t)
-	texts := []string{"no json", "", "{", "\xff\xfe", `1,"partition":"forged"`, `1},{"id":"forged"`, "{} {}", " \n", `{"a":1}`}
-	var ops []object
-	var want []string
-	for i, text := range texts {
-		op := schedule(c.queue, fmt.Sprint(i), "part", i-100)
-		op["payload"] = base64.StdEncoding.EncodeToString([]byte(text))
-		op["encrypted"] = i%2 == 0
-		ops = append(ops, op)
-		want = append(want, fmt.Sprintf(`{"$raw":%q}`, op["payload"]))
-	}
-	want[len(want)-1] = `{"a":1}`
-	c.promise(t, ops...)
-	harness.StartSweeper(t, c.DB, quickAttempts...)
-	c.requireOnce(t)
-	require.Equal(t, want, c.PopPartition(t, c.queue, "part", "batch=100").Payloads())
-	require.Empty(t, c.DLQ(t, c.queue, ""))
-}
-
 // A timer's payload is delivered as it is only if a push would accept it, compressed or not.
 // The same holds for its dead letter.
 func TestPayloadsThatAPushWouldReject(t *testing.T) {
@@ -43,7 +20,7 @@ func TestPayloadsThatAPushWouldReject(t *testing.T) {
 	nested := func(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
 	var delivered, dead []object
 	var want []string
-	for _, text := range []string{"\"caf\xe9\"", "{\"\xff\":1}", "\"\xed\xa0\x80\"", nested(513), nested(10000), nested(512)} {
+	for _, text := range []string{`1},{"id":"forged"`, "\"caf\xe9\"", "{\"\xff\":1}", "\"\xed\xa0\x80\"", nested(513), nested(10000), nested(512)} {
 		expected := fmt.Sprintf(`{"$raw":%q}`, base64.StdEncoding.EncodeToString([]byte(text)))
 		if text == nested(512) {
 			expected = text

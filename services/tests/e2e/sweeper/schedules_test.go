@@ -54,7 +54,7 @@ func TestTwoSweepersFireEachInstantOnce(t *testing.T) {
 	for _, hold := range []func(string) *harness.Held{proxy.HoldStatement, proxy.HoldResponse} {
 		held := hold(scheduleFireCall)
 		defer held.Release()
-		doomed = append(doomed, harness.StartSweeper(t, c.DB, through(proxy)...))
+		doomed = append(doomed, harness.StartSweeper(t, c.DB, proxy.Env()...))
 		await(t, held.Caught, "a step")
 	}
 	sweepers := []*harness.Sweeper{harness.StartSweeper(t, c.DB), harness.StartSweeper(t, c.DB)}

@@ -44,7 +44,7 @@ func TestSweeperFailsDuringAMove(t *testing.T) {
 	c.DB.Exec(t, `SELECT queen.log_provision_v1('{00000000-0000-0000-0000-000000000001}', ARRAY[$1], '{part-0}')`, c.queue)
 	c.DB.Exec(t, `UPDATE queen.queues SET dedup_window_seconds = 0`)
 	proxy := harness.NewProxy(t, c.DB)
-	s := harness.StartSweeper(t, c.DB, through(proxy)...)
+	s := harness.StartSweeper(t, c.DB, proxy.Env()...)
 
 	lost := proxy.DropResponse(stagedMoveCall)
 	c.sendRound(t, want)

@@ -30,7 +30,7 @@ func TestASuspensionInterruptsASweeper(t *testing.T) {
 
 	proxy := harness.NewProxy(t, db)
 	fire, move := proxy.HoldStatement(fireCall), proxy.HoldStatement(stagedMoveCall)
-	s := harness.StartSweeper(t, db, append(through(proxy), "QUEEN_SWEEPER_LEASE_MS=600000", "QUEEN_SWEEPER_PARALLELISM=1")...)
+	s := harness.StartSweeper(t, db, append(proxy.Env(), "QUEEN_SWEEPER_LEASE_MS=600000", "QUEEN_SWEEPER_PARALLELISM=1")...)
 	await(t, fire.Caught, "the fire")
 	await(t, move.Caught, "the move")
 	require.Equal(t, http.StatusOK, timers.Post(t, tenantPath+"/suspend", "").Status)
