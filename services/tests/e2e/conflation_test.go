@@ -209,14 +209,3 @@ func TestConflationPolicyOnTwoBrokers(t *testing.T) {
 		}
 	})
 }
-
-func TestConflationNeedsAGroupAndALease(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	for query, names := range map[string]string{"conflation=true": "consumerGroup", conflate + "&autoAck=true": "autoAck"} {
-		a := b.Get(t, harness.PopPath(q, query))
-		require.Equal(t, http.StatusBadRequest, a.Status, a)
-		require.Contains(t, a.ErrorText(t), names)
-	}
-	require.False(t, b.DB.HasQueue(t, q))
-}

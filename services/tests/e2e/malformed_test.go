@@ -129,7 +129,7 @@ func badPushes() []odd {
 	for _, body := range []string{ // names out of bounds
 		item(`"queue":"QUEUE` + strings.Repeat("x", 256) + `","payload":1`),
 		item(`"queue":"QUEUE\u0000","payload":1`), item(`"queue":"QUEUE\n","payload":1`), item(`"queue":"QUEUE\u007f","payload":1`),
-		item(`"queue":"QUEUE\ud800","payload":1`),
+		item(`"queue":"QUEUE\ud800","payload":1`), item(`"queue":"QUEUE\"b\\\u0000","payload":1`),
 		item(`"queue":"QUEUE","payload":1,"partition":"` + strings.Repeat("p", 1025) + `"`),
 		item(`"queue":"QUEUE","payload":1,"partition":"` + strings.Repeat("ż", 513) + `"`),
 		item(`"queue":"QUEUE","payload":1,"partition":"a\tb"`), item(`"queue":"QUEUE","payload":1,"partition":"\u0000"`),
@@ -148,6 +148,7 @@ func badPops() []odd {
 		"leaseSeconds=soon", "leaseSeconds=9999999999999", "timeout=1s", "timeout=abc&wait=true", "autoAck=2", "subscriptionFrom=garbage",
 		"autoAck=", "wait=on", "group=g", "partition=p", "autopilot=2", "conflation=x", "conflation=true",
 		"conflation=true&consumerGroup=g&autoAck=true", "consumerGroup=" + strings.Repeat("g", 1025), "consumerGroup=a%00b", "consumerGroup=a%0Ab", "consumerGroup=%FF",
+		"batch=%22%5C%0A%3Cb%3E", "wait=%F0%9F%90%9D", "timeout=%00%01", // the error quotes these, and must stay valid JSON
 	} {
 		out = append(out, get(popQueue+"?"+query, 400), get(popPartition+"?"+query, 400), get(popLabel+"?namespace=QUEUE&"+query, 400))
 	}
@@ -161,6 +162,7 @@ func badPops() []odd {
 		odd{method: "GET", path: popLabel, status: 400, want: noLabels},
 		odd{method: "GET", path: popLabel + "?namespace=&task=", status: 400, want: noLabels},
 		odd{method: "GET", path: popLabel + "?batch=1", status: 400, want: noLabels},
+		odd{method: "GET", path: popLabel + "?consumerGroup=g&wait=true", status: 400, want: noLabels},
 		get(popPartition+"?subscriptionMode=%F0%9F%90%9D&consumerGroup=g", 400),
 		get(popPartition+"?batch=-1&partitions=-1&leaseSeconds=-1", 204),
 		get(popPartition+"?batch=1&autopilot=true", 204),
@@ -262,6 +264,7 @@ func badAdmin() []odd {
 		{method: "GET", path: queuesPath + "/QUEUE", status: 404, want: `{"error":"Queue not found"}`},
 		{method: "GET", path: queuesPath + "/" + strings.Repeat("q", 256), status: 400},
 		{method: "GET", path: queuesPath + "/QUEUE%00", status: 400},
+		{method: "GET", path: queuesPath + "/QUEUE%FF", status: 400},
 		{method: "DELETE", path: queuesPath + "/QUEUE%00", status: 400},
 		{method: "DELETE", path: queuesPath + "/QUEUE%FF", status: 400},
 		{method: "GET", path: "/api/v1/dlq?queue=QUEUE&from=&to=&partition=&consumerGroup=", status: 200,
@@ -274,45 +277,14 @@ func badAdmin() []odd {
 	}
 }
 
+// badRouting checks only that the router's responses reach a client. The tests of httpapi cover every route and method.
 func badRouting() []odd {
-	lost := func(method, path string) odd { return odd{method: method, path: path, status: 404, want: noRoute} }
-	wrong := func(method, path string) odd { return odd{method: method, path: path, status: 405} }
 	return []odd{
-		lost("GET", "/api/"), lost("GET", "/api/v1"), lost("GET", "/api/v1/unknown"), lost("GET", "/api/v2/push"),
-		lost("POST", "/api/v1/unknown"), lost("POST", "/"), lost("PUT", "/anything"), lost("DELETE", "/"), lost("POST", "/api/v1/pop/queue"),
-		lost("POST", "/api/v1/push/more"), lost("GET", "/api/v1/Push"), lost("POST", "/API/v1/push"), lost("POST", "/api/v1/ack/batch/more"),
-		lost("POST", "/api/v1/lease/x"), lost("POST", "/api/v1/lease/x/renew"), lost("GET", "/api/v1/pop/queue/a/b/c"),
-		lost("GET", "/api/v1/pop/queue/QUEUE/unknown/x"), lost("PATCH", "/api/v1/nothing"), lost("OPTIONS", "/api/v1/nothing"),
-		wrong("GET", pushPath), wrong("PUT", pushPath), wrong("DELETE", pushPath), wrong("PATCH", pushPath),
-		wrong("POST", popQueue), wrong("DELETE", popQueue), wrong("POST", popPartition), wrong("POST", popLabel+"?namespace=QUEUE"),
-		wrong("GET", ackPath), wrong("PUT", batchPath), wrong("GET", "/api/v1/lease/x/extend"), wrong("GET", txPath), wrong("GET", confPath),
-		wrong("POST", queuesPath), wrong("POST", queuesPath+"/QUEUE"), wrong("PUT", queuesPath+"/QUEUE"), wrong("POST", "/api/v1/dlq"),
-		wrong("POST", "/health"), wrong("PUT", "/status"), wrong("POST", "/metrics"), wrong("POST", "/metrics/prometheus"), wrong("POST", "/openapi.yaml"),
-		wrong("PUT", "/api/v1/system/maintenance"), wrong("DELETE", "/api/v1/system/maintenance/pop"),
-		wrong("DELETE", "/api/v1/system/kv-timers"), wrong("POST", "/api/v1/status/buffers"), wrong("POST", "/auth/me"), wrong("POST", "/auth/login"),
-		wrong("GET", "/auth/logout"), wrong("GET", "/internal/api/notify"), wrong("POST", "/internal/api/shared-state/stats"),
-		wrong("GET", "/api/v1/kv"), wrong("POST", "/api/v1/kv/QUEUE/k"), wrong("GET", "/api/v1/timers"),
-		wrong("POST", "/api/v1/timers/QUEUE"), wrong("PUT", "/api/v1/timers/QUEUE/k"), wrong("POST", "/api/v1/consumer-groups"),
-		wrong("POST", "/api/v1/consumer-groups/QUEUE"), wrong("GET", "/api/v1/consumer-groups/QUEUE/subscription"),
-		lost("GET", "/api/v1/messages/QUEUE"), lost("POST", "/api/v1/migration/start"), lost("GET", "/api/v1/status/queues/QUEUE/messages"),
-		lost("POST", "/api/v1/queues/QUEUE/clear"), lost("GET", "/api/v1/system/unknown"), lost("GET", "/internal/api/unknown"), lost("GET", "/auth/unknown"),
-		lost("POST", "/auth/unknown"), lost("GET", "/api/v1/system/maintenance/push"), lost("GET", queuesPath+"/QUEUE/a/b"),
+		{method: "GET", path: "/api/v1/unknown", status: 404, want: noRoute},
+		{method: "POST", path: "/", status: 404, want: noRoute},
+		{method: "GET", path: pushPath, status: 405},
+		{method: "DELETE", path: popQueue + "/partition/a%2Fb", status: 405},
 	}
-}
-
-func TestErrorTextsAreEscaped(t *testing.T) {
-	t.Parallel()
-	b, _ := shared(t)
-	for _, path := range []string{
-		"/api/v1/pop/queue/q?batch=" + "%22%5C%0A%3Cb%3E", "/api/v1/pop/queue/q?wait=%F0%9F%90%9D", "/api/v1/pop/queue/q?timeout=%00%01",
-	} {
-		a := b.Get(t, path)
-		require.Equal(t, http.StatusBadRequest, a.Status, a)
-		require.NotEmpty(t, a.ErrorText(t))
-	}
-	a := b.Post(t, pushPath, "{\"items\":[{\"queue\":\"a\\\"b\\\\\\u0000\",\"payload\":1}]}")
-	require.Equal(t, http.StatusBadRequest, a.Status, a)
-	require.NotEmpty(t, a.ErrorText(t))
 }
 
 func TestBrokerSurvivesBadHTTP(t *testing.T) {

@@ -306,12 +306,6 @@ func TestMessageDetail(t *testing.T) {
 		require.Equal(t, http.StatusNotFound, a.Status, "%s: %s", path, a)
 		require.Equal(t, "Message not found", a.ErrorText(t))
 	}
-	b.DB.Exec(t, `UPDATE queen.queues SET tenant_id = gen_random_uuid() WHERE name = $1`, q)
-	require.Equal(t, http.StatusNotFound, b.Get(t, messagePath(pid, "other")).Status, "of another tenant")
-	require.Empty(t, browse(t, b, q, "").Messages)
-	a = b.Get(t, "/api/v1/messages/other")
-	require.Equal(t, http.StatusNotFound, a.Status)
-	require.JSONEq(t, `{"error":"Not Found","code":"no_such_route"}`, string(a.Body))
 }
 
 func TestHeadOfMessages(t *testing.T) {

@@ -276,11 +276,6 @@ func TestIdentity(t *testing.T) {
 	require.Contains(t, login.Header.Get("Content-Type"), "text/html")
 	require.Contains(t, string(login.Body), "proxy")
 	require.Equal(t, http.StatusOK, b.Post(t, "/auth/logout", "").Status)
-	for _, path := range []string{"/auth/", "/auth/callback", "/auth/me/x"} {
-		a := b.Get(t, path)
-		require.Equal(t, http.StatusNotFound, a.Status, path)
-		require.JSONEq(t, noRoute, string(a.Body))
-	}
 }
 
 // A declared Content-Length must not reserve memory before the body arrives. If it did, the pushes

@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"net/http"
-	"net/url"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -79,35 +78,4 @@ func TestDiscoveryIgnoresQueryLabelsElsewhere(t *testing.T) {
 	b, q := shared(t)
 	b.PushEach(t, q, "", 1)
 	require.Len(t, b.Pop(t, q, "namespace=other&task=other").Messages, 1)
-}
-
-func TestDiscoveryWithoutALabelIsRejected(t *testing.T) {
-	t.Parallel()
-	b, _ := shared(t)
-	for _, query := range []string{"", "?batch=1", "?namespace=&task=", "?consumerGroup=g&wait=true"} {
-		a := b.Get(t, "/api/v1/pop"+query)
-		require.Equal(t, http.StatusBadRequest, a.Status, a)
-		require.JSONEq(t, `{"success":false,"error":"namespace or task is required","messages":[]}`, string(a.Body))
-	}
-}
-
-func TestEncodedPathsAddressOneSegmentEach(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushQueued(t, harness.Item{Queue: q + "/a b", Partition: "x y/z", Payload: 1}, harness.Item{Queue: q, Partition: "a+b", Payload: 2},
-		harness.Item{Queue: q, Partition: "%2F", Payload: 3}, harness.Item{Queue: q, Partition: "/", Payload: 4})
-	get := func(path string) harness.Popped {
-		p, err := b.TryPop(t.Context(), path)
-		require.NoError(t, err)
-		return p
-	}
-	require.Equal(t, []string{"1"}, get("/api/v1/pop/queue/"+q+"%2Fa%20b/partition/x%20y%2Fz").Payloads())
-	require.Equal(t, []string{"1"}, get("/api/v1/pop/queue/"+q+"%2fa%20b?consumerGroup=g").Payloads())
-	require.Equal(t, []string{"2"}, get("/api/v1/pop/queue/"+q+"/partition/a+b").Payloads(), "a plus in a path is a plus")
-	require.Equal(t, []string{"2"}, get("/api/v1/pop/queue/"+q+"/partition/a%2Bb?consumerGroup=g").Payloads())
-	require.Equal(t, []string{"3"}, get("/api/v1/pop/queue/"+q+"/partition/%252F").Payloads(), "decoded once")
-	require.Equal(t, []string{"4"}, get("/api/v1/pop/queue/"+q+"/partition/%2F").Payloads())
-	g := url.QueryEscape("gruppe ä+/")
-	p := get("/api/v1/pop/queue/" + q + "/partition/a+b?consumerGroup=" + g)
-	require.Equal(t, "gruppe ä+/", p.ConsumerGroup)
 }

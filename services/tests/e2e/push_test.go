@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -237,11 +238,12 @@ func TestNamesAndIDsMayHoldAnyText(t *testing.T) {
 			queue := q + " " + text
 			id := b.PushQueued(t, harness.Item{Queue: queue, Partition: text, TransactionID: text, Payload: text})[0]
 			require.Equal(t, text, id)
-			p := b.PopPartition(t, queue, text, "consumerGroup=g")
+			group := "consumerGroup=" + url.QueryEscape(text)
+			p := b.PopPartition(t, queue, text, group)
 			require.Len(t, p.Messages, 1, "%s", p.Response)
-			require.Equal(t, []string{queue, text, text}, []string{p.Queue, p.Partition, p.Messages[0].TransactionID})
-			b.AckOK(t, "g", p.Acks("completed")...)
-			b.RequireNone(t, harness.PopPartitionPath(queue, text, "consumerGroup=g"))
+			require.Equal(t, []string{queue, text, text, text}, []string{p.Queue, p.Partition, p.ConsumerGroup, p.Messages[0].TransactionID})
+			b.AckOK(t, text, p.Acks("completed")...)
+			b.RequireNone(t, harness.PopPartitionPath(queue, text, group))
 			require.Equal(t, "duplicate", b.Push(t, harness.Item{Queue: queue, Partition: text, TransactionID: text, Payload: 1})[0].Status)
 			require.Equal(t, []string{text}, b.Pop(t, queue, "").IDs(), "queue mode is its own cursor")
 		})

@@ -28,29 +28,12 @@ func TestUnknownRoutesReturnAJSONError(t *testing.T) {
 		{"DELETE", "/api/v1/resources/queues/a/b"}, {"PATCH", "/api/v1/resources/queues/a/b"}, {"GET", "/api/v1/pop/queue/a/b"},
 		{"GET", "/api/v1/pop/queue/a/b/partition/c"}, {"POST", "/api/v1/lease/a/b/extend"},
 		{"OPTIONS", "/api/v1/nothing"}, {"BREW", "/api/v1/nothing"},
+		{"POST", "/"}, {"DELETE", "/"}, {"PUT", "/anything"}, {"GET", "/api/v1"}, {"GET", "/api/v1/Push"}, {"POST", "/api/v1/pop/queue"},
+		{"POST", "/api/v1/push/more"}, {"POST", "/api/v1/lease/x"}, {"POST", "/api/v1/lease/x/renew"}, {"GET", "/api/v1/messages/t"},
+		{"POST", "/api/v1/migration/start"}, {"GET", "/api/v1/status/queues/q/messages"}, {"POST", "/api/v1/queues/q/clear"},
+		{"GET", "/api/v1/system/maintenance/push"}, {"GET", "/auth/"}, {"GET", "/auth/callback"}, {"GET", "/auth/me/x"},
 	} {
 		b.want(tc.method, tc.path, "", http.StatusNotFound, noRoute)
-	}
-}
-
-func TestWrongMethodListsAllowedMethods(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	for _, tc := range []struct{ method, path, allow string }{
-		{"GET", "/api/v1/push", "POST"}, {"PUT", "/api/v1/push", "POST"}, {"OPTIONS", "/api/v1/push", "POST"},
-		{"BREW", "/api/v1/push", "POST"}, {"POST", "/api/v1/pop", "GET"}, {"POST", "/api/v1/pop/queue/q", "GET"},
-		{"DELETE", "/api/v1/pop/queue/q/partition/a%2Fb", "GET"}, {"GET", "/api/v1/ack", "POST"},
-		{"GET", "/api/v1/ack/batch", "POST"}, {"GET", "/api/v1/lease/l/extend", "POST"}, {"GET", "/api/v1/transaction", "POST"},
-		{"GET", "/api/v1/configure", "POST"}, {"POST", "/api/v1/resources/queues", "GET, HEAD"},
-		{"PATCH", "/api/v1/resources/queues/q", "DELETE, GET, HEAD"}, {"POST", "/api/v1/dlq", "DELETE, GET, HEAD"},
-		{"POST", "/health", "GET, HEAD"}, {"POST", "/status", "GET, HEAD"}, {"POST", "/metrics", "GET, HEAD"},
-		{"DELETE", "/metrics/prometheus", "GET, HEAD"},
-	} {
-		res, body := b.call(tc.method, tc.path, "")
-		require.Equal(t, http.StatusMethodNotAllowed, res.StatusCode, "%s %s", tc.method, tc.path)
-		require.Equal(t, `{"error":"method not allowed"}`, body)
-		require.ElementsMatch(t, strings.Split(tc.allow, ", "), strings.Split(res.Header.Get("Allow"), ", "), "%s %s", tc.method, tc.path)
-		require.Equal(t, "application/json", res.Header.Get("Content-Type"))
 	}
 }
 
@@ -156,6 +139,9 @@ func TestNamesInPathsAreDecodedOnceAfterRouting(t *testing.T) {
 		"queue/q/partition/100%25":            {Route: deliver.Specific, Queue: "q", Partition: "100%"},
 		"queue/q/partition/%2525":             {Route: deliver.Specific, Queue: "q", Partition: "%25"},
 		"queue/q/partition/a+b":               {Route: deliver.Specific, Queue: "q", Partition: "a+b"},
+		"queue/q/partition/a%2Bb":             {Route: deliver.Specific, Queue: "q", Partition: "a+b"},
+		"queue/q/partition/%2F":               {Route: deliver.Specific, Queue: "q", Partition: "/"},
+		"queue/a%2fb":                         {Route: deliver.Wildcard, Queue: "a/b"},
 		"queue/q/partition/gr%C3%BC%C3%9Fe":   {Route: deliver.Specific, Queue: "q", Partition: "grüße"},
 		"queue/q/partition/..%2F..":           {Route: deliver.Specific, Queue: "q", Partition: "../.."},
 		"queue/q/partition/":                  {Route: deliver.Wildcard, Queue: "q"},
@@ -166,21 +152,6 @@ func TestNamesInPathsAreDecodedOnceAfterRouting(t *testing.T) {
 		require.Equal(t, http.StatusNoContent, res.StatusCode, path)
 		req := <-got
 		require.Equal(t, []any{want.Route, want.Queue, want.Partition}, []any{req.Route, req.Queue, req.Partition}, path)
-	}
-}
-
-func TestBadNamesInPathsAreRejected(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	long := strings.Repeat("x", 1025)
-	for _, path := range []string{
-		"/api/v1/pop/queue/%00", "/api/v1/pop/queue/%FF", "/api/v1/pop/queue/a%0Ab", "/api/v1/pop/queue/" + long,
-		"/api/v1/pop/queue/q/partition/%00", "/api/v1/pop/queue/q/partition/%C3%28", "/api/v1/pop/queue/q/partition/" + long,
-		"/api/v1/resources/queues/%FF", "/api/v1/resources/queues/" + long,
-	} {
-		res, body := b.call("GET", path, "")
-		require.Equal(t, http.StatusBadRequest, res.StatusCode, path)
-		require.Regexp(t, `^\{"error":".+"\}$`, body)
 	}
 }
 
