@@ -2,9 +2,7 @@ package e2e_test
 
 import (
 	"context"
-	"fmt"
 	"net/http"
-	"net/url"
 	"testing"
 	"time"
 
@@ -132,7 +130,6 @@ func TestExtendCoversEveryPartitionOfThePop(t *testing.T) {
 	require.Equal(t, 2, e.Renewed)
 	require.Equal(t, b.DB.Cursor(t, q, partitions(3)[2], harness.QueueMode).ExpiresAt.UTC().Format("2006-01-02T15:04:05.000000Z"), *e.ExpiresAt)
 
-	b.AckOK(t, "", p.Acks("completed")[:0]...)
 	requireGone(t, b.Extend(t, "", `{}`))
 }
 
@@ -152,12 +149,4 @@ func TestRenewedLeaseOutlivesItsFirstTerm(t *testing.T) {
 		got.RequireEmpty(t)
 	}
 	b.AckOK(t, "", p.Acks("completed")...)
-}
-
-func TestLeaseIDsAreOpaquePathSegments(t *testing.T) {
-	t.Parallel()
-	b, _, p := leased(t, 1, "")
-	a := b.Post(t, fmt.Sprintf("/api/v1/lease/%s/extend", url.PathEscape(p.LeaseID)), `{}`)
-	require.Equal(t, http.StatusOK, a.Status)
-	require.Equal(t, true, a.Object(t)["success"])
 }

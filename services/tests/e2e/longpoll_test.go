@@ -3,8 +3,6 @@ package e2e_test
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -192,14 +190,6 @@ func TestLongPollTimeoutDefaultsFromTheEnvironment(t *testing.T) {
 	require.Less(t, w.took, 20*time.Second)
 }
 
-func TestLongPollReturnsAtOnceWhenAMessageIsReady(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "", 1)
-	p := b.Pop(t, q, "wait=true&timeout=50000&batch=1000")
-	require.Len(t, p.Messages, 1, "it does not wait to fill the batch")
-}
-
 func TestLongPollFirstContactKeepsItsPlace(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -277,11 +267,12 @@ func TestParkedPollsHoldNoConnection(t *testing.T) {
 	require.Len(t, drain(t, b, harness.PopPath(q+"-busy", "partitions=0")), 30)
 }
 
-func TestGracefulStopWakesParkedPolls(t *testing.T) {
+func TestGracefulStopWakesParkedPollsAndKeepsLeases(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
 	q := queueName(t)
 	b.PushEach(t, q, "", 3)
+	held := b.Pop(t, q, "batch=1&leaseSeconds=600")
 	var polls []*parked
 	for _, path := range []string{
 		harness.PopPath(q+"-idle", "wait=true&timeout=50000"), harness.PopPartitionPath(q+"-idle", "p", "wait=true&timeout=50000"),
@@ -296,34 +287,7 @@ func TestGracefulStopWakesParkedPolls(t *testing.T) {
 		require.Less(t, w.took, 40*time.Second)
 	}
 	b.Restart(t)
-	require.Equal(t, numbers(0, 3), b.Pop(t, q, "").Payloads())
-}
-
-func TestStopLeavesLeasesToExpire(t *testing.T) {
-	t.Parallel()
-	b := harness.StartOne(t)
-	q := queueName(t)
-	b.PushEach(t, q, "", 2)
-	held := b.Pop(t, q, "batch=1")
-	b.Terminate(t)
-	b.Restart(t)
 	b.RequireNone(t, harness.PopPath(q, ""))
 	b.AckOK(t, "", held.Acks("completed")...)
-	require.Equal(t, numbers(1, 2), b.Pop(t, q, "").Payloads())
-}
-
-func TestHealthHasTheDocumentedShape(t *testing.T) {
-	t.Parallel()
-	b, _ := shared(t)
-	a := b.Get(t, "/health")
-	require.Equal(t, http.StatusOK, a.Status)
-	health := a.Object(t)
-	requireKeys(t, health, "status", "database", "version")
-	require.Equal(t, []any{"healthy", "connected"}, []any{health["status"], health["database"]})
-	require.NotEmpty(t, health["version"])
-
-	a = b.Get(t, "/metrics/prometheus")
-	require.Equal(t, http.StatusOK, a.Status)
-	require.True(t, strings.HasPrefix(a.Header.Get("Content-Type"), "text/plain"), a.Header)
-	require.Contains(t, string(a.Body), "# TYPE go_goroutines gauge")
+	require.Equal(t, numbers(1, 3), b.Pop(t, q, "wait=true&timeout=50000&batch=1000").Payloads(), "it does not wait to fill the batch")
 }

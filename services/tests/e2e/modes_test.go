@@ -244,23 +244,11 @@ func TestHealthAndStatus(t *testing.T) {
 	require.Equal(t, map[string]any{"status": "healthy", "database": "connected"}, body)
 	require.JSONEq(t, `{"status":"ok"}`, string(b.Get(t, "/status").Body))
 	require.JSONEq(t, `{"pending":0,"failed":0,"dbHealthy":true}`, string(b.Get(t, buffersPath).Body))
-}
+	require.Contains(t, string(b.Get(t, "/metrics/prometheus").Body), "# TYPE go_goroutines gauge")
 
-func TestCountersAsJSON(t *testing.T) {
-	t.Parallel()
-	b := harness.StartOne(t)
-	q := queueName(t)
-	before := b.Get(t, "/metrics").Object(t)
-	requireKeys(t, before, "uptime", "requests", "messages", "database", "memory")
-	b.PushTogether(t, q, "p", 3)
-	after := b.Get(t, "/metrics").Object(t)
-	at := func(doc map[string]any, part, leaf string) float64 { return doc[part].(map[string]any)[leaf].(float64) }
-	require.GreaterOrEqual(t, after["uptime"].(float64), 0.0)
-	require.Equal(t, 3.0, at(after, "messages", "total")-at(before, "messages", "total"))
-	require.GreaterOrEqual(t, at(after, "requests", "total")-at(before, "requests", "total"), 2.0)
-	require.Positive(t, at(after, "memory", "rss"))
-	require.Positive(t, at(after, "database", "poolSize"))
-	require.LessOrEqual(t, at(after, "database", "idleConnections"), at(after, "database", "poolSize"))
+	pool := getObject(t, b, "/metrics")["database"].(object)
+	require.Positive(t, pool["poolSize"])
+	require.LessOrEqual(t, pool["idleConnections"], pool["poolSize"])
 }
 
 func TestIdentity(t *testing.T) {

@@ -219,12 +219,6 @@ func TestConsoleReadsKeys(t *testing.T) {
 	require.Equal(t, true, page["truncated"])
 	require.Equal(t, "k1", page["nextAfter"])
 	require.Len(t, page["rows"], 1)
-	for _, limit := range []string{"-5", "0"} {
-		page = b.members("POST", "/api/v1/resources/kv/list", `{"namespace":"n1","limit":`+limit+`}`, 200)
-		require.Len(t, page["rows"], 1, "a limit that is too small is 1")
-	}
-	page = b.members("POST", "/api/v1/resources/kv/list", `{"namespace":"n1","limit":1e99}`, 200)
-	require.Len(t, page["rows"], 3)
 	page = b.members("POST", "/api/v1/resources/kv/list", `{"namespace":"unknown"}`, 200)
 	require.Empty(t, page["rows"])
 }

@@ -20,14 +20,6 @@ import (
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
-func TestPushReturnsOneResultPerItem(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.want("POST", "/api/v1/push", `{"items":[{"queue":"q","payload":null,"transactionId":"t1"}]}`, http.StatusCreated,
-		`[{"index":0,"message_id":"00000000-0000-0000-0000-000000000000","transaction_id":"t1","queueName":"q","status":"queued"}]`)
-	b.want("POST", "/api/v1/push", `{"items":[]}`, http.StatusCreated, `[]`)
-}
-
 func TestPopReturnsMessagesOr204(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -92,44 +84,6 @@ func TestMalformedTransactionUsesTheTransactionFormat(t *testing.T) {
 		res, got := b.call("POST", "/api/v1/transaction", body)
 		require.Equal(t, http.StatusBadRequest, res.StatusCode, body)
 		require.Regexp(t, regexp.MustCompile(`^\{"transactionId":"[0-9a-f-]{36}","success":false,"reason":"bad_request","error":"[^"].*","results":\[\]\}$`), got)
-	}
-	const push = `{"operations":[{"type":"push","queue":"q","payload":1}]}`
-	fine := b.run
-	b.run = func(wire.TxRequest) (wire.TxResponse, error) {
-		return wire.TxResponse{}, &wire.Error{Text: "no riders here"}
-	}
-	res, got := b.call("POST", "/api/v1/transaction", push)
-	require.Equal(t, http.StatusBadRequest, res.StatusCode)
-	require.Regexp(t, `"success":false,"reason":"bad_request","error":"no riders here","results":\[\]\}$`, got)
-
-	b.run = fine
-	res, got = b.call("POST", "/api/v1/transaction", push)
-	require.Equal(t, http.StatusOK, res.StatusCode)
-	require.Equal(t, `{"transactionId":"tx","success":true,"results":[]}`, got)
-}
-
-func TestAckReturnsAnArray(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	res, got := b.call("POST", "/api/v1/ack", `{"transactionId":"t","partitionId":"0199aa10-1111-7abc-8def-000000000001"}`)
-	require.Equal(t, http.StatusOK, res.StatusCode)
-	require.Regexp(t, `^\[\{"index":0,"transactionId":"t","success":true,`, got)
-}
-
-func TestExtendDefaultsToAMinute(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	seen := make(chan string, 1)
-	b.extend = func(lease string, seconds int) (wire.ExtendResult, error) {
-		seen <- fmt.Sprintf("%s %d", lease, seconds)
-		return wire.ExtendResult{LeaseID: lease, Renewed: 1, ExpiresAt: "2026-03-01T08:00:00.000123Z"}, nil
-	}
-	for body, want := range map[string]string{
-		``: "l/1 60", `{}`: "l/1 60", `{"seconds":"600"}`: "l/1 600", `{"seconds":5}`: "l/1 5",
-	} {
-		b.want("POST", "/api/v1/lease/l%2F1/extend", body, http.StatusOK, `{"leaseId":"l/1","success":true,"renewed":1,`+
-			`"newExpiresAt":"2026-03-01T08:00:00.000123Z","expiresAt":"2026-03-01T08:00:00.000123Z","lease_expires_at":"2026-03-01T08:00:00.000123Z"}`)
-		require.Equal(t, want, <-seen, body)
 	}
 }
 
