@@ -236,13 +236,14 @@ func TestSubscriptionIsMoved(t *testing.T) {
 	g := "g-" + q
 	b.PushEach(t, q, "touched", 2)
 	b.AckOK(t, g, b.Pop(t, q, soonPop(g, 10)).Acks("completed")...)
+	b.PushQueued(t, harness.Item{Queue: q, Partition: "touched", Payload: "kept"}, harness.Item{Queue: q, Partition: "unread", Payload: "skipped"})
 	a := b.Post(t, groupPath(g, "subscription"), `{"subscriptionTimestamp":"2030-01-02T03:04:05+01:00"}`)
 	require.Equal(t, http.StatusOK, a.Status, a)
 	require.Equal(t, object{"success": true, "consumerGroup": g, "newTimestamp": "2030-01-02T02:04:05.000Z", "rowsUpdated": 1.0}, a.Object(t))
 	require.Equal(t, object{"subscriptionMode": "all", "subscriptionTimestamp": "2030-01-02T02:04:05.000Z"},
 		part(groupsOf(t, b, q)[0], "subscriptionMode", "subscriptionTimestamp"))
 	b.PushEach(t, q, "untouched", 2)
-	b.RequireNone(t, harness.PopPath(q, "consumerGroup="+g+"&partitions=10"))
+	require.Equal(t, []string{`"kept"`}, drain(t, b, harness.PopPath(q, "subscriptionMode=all&consumerGroup="+g)), "it governs the partitions that were not read")
 	require.Equal(t, int64(1), b.DB.Committed(t, q, "untouched", g))
 
 	a = b.Post(t, groupPath(g+"-none", "subscription"), `{"subscriptionTimestamp":"2030-01-02"}`)

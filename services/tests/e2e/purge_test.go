@@ -26,13 +26,14 @@ func purged(t *testing.T, b *harness.Broker, queue, body string) [3]int {
 
 func TestPurgeEndsLeasesAndHaltsAndKeepsTheRest(t *testing.T) {
 	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, halting)
+	o := newOperator(t, haltAtOnce)
+	o.group = "g"
+	b, q := o.b, o.queue
 	ids := b.PushTogether(t, q, "leased", 40)
 	b.PushEach(t, q, "halted", 2)
 	b.PushEach(t, q, "paused", 1)
-	pauseOne(t, b, q, "paused")
-	failHead(t, b, q, "halted")
+	o.do("paused", "pause", "")
+	o.fail("halted")
 	held := b.Pop(t, q, "consumerGroup=g&subscriptionMode=all&batch=2")
 
 	for body, text := range map[string]string{

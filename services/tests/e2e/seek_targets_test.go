@@ -26,20 +26,6 @@ func requireBadPost(t *testing.T, b *harness.Broker, path, body, text string) {
 	require.Contains(t, a.Object(t)["error"], text, body)
 }
 
-// failHead fails the next message of a partition for the group g.
-func failHead(t *testing.T, b *harness.Broker, queue, partition string) {
-	t.Helper()
-	b.AckOK(t, "g", b.PopPartition(t, queue, partition, "consumerGroup=g&subscriptionMode=all&batch=1").Acks("failed")...)
-}
-
-// pauseOne pauses the group g in one partition.
-func pauseOne(t *testing.T, b *harness.Broker, queue, partition string) {
-	t.Helper()
-	postOK(t, b, groupPath("g", "queues", queue, "partitions", partition, "pause"), `{}`)
-}
-
-const halting = `{"retryLimit":0,"onExhausted":"halt"}`
-
 func TestSeekToAnOffsetAndToTheStart(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -79,12 +65,13 @@ func TestSeekToAnOffsetAndToTheStart(t *testing.T) {
 
 func TestSeekEndsHaltsButNotPauses(t *testing.T) {
 	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, halting)
+	o := newOperator(t, haltAtOnce)
+	o.group = "g"
+	b, q := o.b, o.queue
 	b.PushTogether(t, q, "halted", 2)
 	b.PushTogether(t, q, "paused", 2)
-	failHead(t, b, q, "halted")
-	pauseOne(t, b, q, "paused")
+	o.fail("halted")
+	o.do("paused", "pause", "")
 	b.RequireNone(t, harness.PopPartitionPath(q, "halted", "consumerGroup=g"))
 
 	postOK(t, b, seekPath("g", q), `{"toStart":true}`)

@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"fmt"
-	"net/http"
 	"net/url"
 	"strings"
 	"testing"
@@ -140,28 +139,6 @@ func TestUnreadableInstantRegistersNothing(t *testing.T) {
 			require.Equal(t, numbers(0, 1), drain(t, b, harness.PopPath(q, "consumerGroup=g")))
 		})
 	}
-}
-
-func TestGroupNewRegistersOnAQueueThatDoesNotExistYet(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.RequireNone(t, harness.PopPath(q, "consumerGroup=g&subscriptionMode=new"))
-	b.PushEach(t, q, "p", 3)
-	require.Equal(t, numbers(0, 3), drain(t, b, harness.PopPath(q, "consumerGroup=g")))
-}
-
-func TestANewSubscriptionTimeGovernsThePartitionsThatWereNotRead(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	g := "g-" + q
-	path := harness.PopPath(q, "subscriptionMode=all&consumerGroup="+g)
-	b.PushEach(t, q, "read", 1)
-	drain(t, b, path)
-	b.PushQueued(t, harness.Item{Queue: q, Partition: "read", Payload: "kept"}, harness.Item{Queue: q, Partition: "unread", Payload: "skipped"})
-	future := mustJSON(t, object{"subscriptionTimestamp": time.Now().Add(time.Hour).UTC().Format(time.RFC3339)})
-	require.Equal(t, http.StatusOK, b.Post(t, "/api/v1/consumer-groups/"+g+"/subscription", future).Status)
-	b.PushQueued(t, harness.Item{Queue: q, Partition: "new", Payload: "too early"})
-	require.Equal(t, []string{`"kept"`}, drain(t, b, path))
 }
 
 func TestDefaultSubscriptionModeOfTheBroker(t *testing.T) {

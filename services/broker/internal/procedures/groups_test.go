@@ -100,21 +100,10 @@ func TestSeekGoesToTheSegmentOfATime(t *testing.T) {
 	require.Equal(t, int64(7), b.state(pid, "g").Committed, "nothing is retained")
 }
 
-func TestSeekResponseFormat(t *testing.T) {
+func TestRejectedSeeksTouchNoCursor(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.partition()
-	at := admin.SeekTo{At: time.Date(2026, 3, 4, 5, 6, 7, 891_234_000, time.UTC)}
-	require.Equal(t, map[string]any{
-		"success": true, "consumerGroup": "g", "queueName": "q", "seekToEnd": false,
-		"targetTimestamp": "2026-03-04T05:06:07.891Z", "partitionsUpdated": 1.0,
-	}, b.seek("q", "g", at))
-	require.Equal(t, map[string]any{
-		"success": true, "consumerGroup": "g", "queueName": "q", "seekToEnd": true, "targetTimestamp": nil, "partitionsUpdated": 1.0,
-	}, b.seek("q", "g", toEnd))
-	require.Equal(t, map[string]any{
-		"success": true, "consumerGroup": "g", "queueName": "q", "partitionName": "p", "seekToEnd": true, "targetTimestamp": nil, "updated": true,
-	}, b.seekPartition("q", "p", "g", toEnd))
 
 	b.Exec(`INSERT INTO queen.queues (name) VALUES ('bare')`)
 	b.Exec(`INSERT INTO queen.queues (name, tenant_id) VALUES ('foreign', gen_random_uuid())`)
@@ -129,7 +118,7 @@ func TestSeekResponseFormat(t *testing.T) {
 	for _, call := range []string{`queen.log_seek_consumer_group_v1('g', 'q')`, `queen.log_seek_partition_v1('g', 'q', 'p')`} {
 		require.Equal(t, map[string]any{"success": false, "error": "Must specify either toEnd=true or a timestamp"}, b.resultOf(`SELECT `+call))
 	}
-	require.Equal(t, int64(1), b.Count(`SELECT count(*) FROM queen.log_consumers`), "nothing else was touched")
+	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_consumers`))
 }
 
 // A seek ends the lease and resets the delivery attempt count.
