@@ -60,7 +60,7 @@ CLUSTER_TESTS := Client|ConsumeLoop|Consumers|ManualAcks|LateAck|FiftyRequests|U
 
 # The end-to-end tests that expect the options, rows, sizes or calls of a queue that does not encrypt.
 PLAINTEXT_TESTS := WithoutAKey WithoutTheKey ADumpHolds ADeletedQueueEncrypts WarningsNameTheCause WhatAnOmissionSwitchesOff \
-	OptionsWithoutEffect TestQueueStatusDetail TestMessageDetail ListedMessageHasItsKeys TestDeadLetterRow DeadLetterTakesAnyPayload \
+	OptionsWithoutEffect TestQueueStatusDetail TestMessageDetail ListedMessageHasItsKeys TestDeadLetterRow \
 	NumbersDoNotExpandInDeadLetters RowsOfEarlierReleases FailingManyPartitions FetchKeepsItsByteLimits PopReplyStaysUnder16MiB \
 	ALongErrorIsShortened TestRedriveFilters OneCauseIsListed ALockedOrBadPartitionDoesNotFailTheOtherAcks \
 	TheFormerActiveFlags ConfigureEchoes SpoolDuringMaintenance DeadLetterWithManyValues TestTraces$$

@@ -131,7 +131,11 @@ func TestAckBranches(t *testing.T) {
 				b.RequireNone(t, harness.PopPath(q, "batch=5"))
 				b.DB.ExpireLeases(t, q)
 			}
-			require.Equal(t, c.next, emptyAsNil(b.Pop(t, q, "batch=5").Payloads()))
+			next := b.Pop(t, q, "batch=5")
+			require.Equal(t, c.next, emptyAsNil(next.Payloads()))
+			if c.dlq != nil && c.next != nil {
+				require.Equal(t, 1, next.Messages[0].DeliveryAttempt, "the rest of the batch starts anew")
+			}
 			require.ElementsMatch(t, c.dlq, deadPayloads(b.DLQ(t, q, "")))
 		})
 	}

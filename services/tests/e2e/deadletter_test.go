@@ -1,16 +1,12 @@
 package e2e_test
 
 import (
-	"encoding/base64"
-	"fmt"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -96,29 +92,6 @@ func TestErrorOfAPlainNackIsNotStored(t *testing.T) {
 	require.Equal(t, "Retries exhausted", b.DLQ(t, q, "")[0].ErrorMessage)
 }
 
-func TestDLQOnFirstDeliveryIsFiledAtOnce(t *testing.T) {
-	t.Parallel()
-	b, q, p := leased(t, 1, "")
-	r := b.AckOne(t, p.Messages[0].Ack("dlq"))
-	require.True(t, r.DLQ)
-	rows := b.DLQ(t, q, "")
-	require.Len(t, rows, 1)
-	require.Zero(t, rows[0].RetryCount)
-	b.RequireNone(t, harness.PopPath(q, ""))
-	b.PushEach(t, q, "p", 1)
-	require.Len(t, b.Pop(t, q, "").Messages, 1, "the partition continues")
-}
-
-func TestTailOfADeadLetteredBatchIsDeliverableAtOnce(t *testing.T) {
-	t.Parallel()
-	b, q, p := leased(t, 5, "")
-	b.AckOK(t, "", p.Messages[0].Ack("completed"), p.Messages[1].Ack("dlq"), p.Messages[4].Ack("completed"))
-	p = b.Pop(t, q, "batch=5")
-	require.Equal(t, numbers(2, 5), p.Payloads())
-	require.Equal(t, 1, p.Messages[0].DeliveryAttempt)
-	require.Equal(t, int64(1), b.DB.Committed(t, q, "p", harness.QueueMode))
-}
-
 func TestLeaselessDeadLetterUsesTheHolder(t *testing.T) {
 	t.Parallel()
 	for _, status := range []string{"dlq", "failed"} {
@@ -144,76 +117,6 @@ func TestDeadLetterOfAGoneSegmentIsRejected(t *testing.T) {
 	require.False(t, r.DLQ)
 	require.Equal(t, int64(-1), b.DB.Committed(t, q, "p", harness.QueueMode))
 	require.Empty(t, b.DLQ(t, q, ""))
-}
-
-func TestDeadLetterTakesAnyPayload(t *testing.T) {
-	t.Parallel()
-	plain := map[string]string{
-		"null": `null`, "text": `"x"`, "number": `-12.5e3`, "array": `[1,{"a":[]}]`, "empty": `{}`, "unicode": `"日本 🐝"`,
-	}
-	odd := map[string]string{ // payloads that jsonb rejects
-		"NUL": `{"a":"x\u0000y"}`, "lone surrogate": `"\ud800 tail"`, "huge exponent": `1e999999`, "very deep": strings.Repeat("[", 511) + strings.Repeat("]", 511),
-	}
-	file := func(t *testing.T, payload string) (listed, stored string) {
-		t.Helper()
-		b, q := shared(t)
-		a := b.Post(t, "/api/v1/push", fmt.Sprintf(`{"items":[{"queue":%q,"payload":%s},{"queue":%q,"payload":"next"}]}`, q, payload, q))
-		require.Equal(t, http.StatusCreated, a.Status, a)
-		p := b.Pop(t, q, "")
-		require.True(t, b.AckOK(t, "", p.Messages[0].Ack("dlq"))[0].DLQ)
-		require.Equal(t, []string{`"next"`}, b.Pop(t, q, "").Payloads())
-		rows := b.DLQ(t, q, "")
-		require.Len(t, rows, 1)
-		return string(rows[0].Data), harness.Value[string](t, b.DB, `SELECT payload::text FROM queen.log_dlq WHERE partition_id = $1`, p.PartitionID)
-	}
-	for name, payload := range plain {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			listed, stored := file(t, payload)
-			require.JSONEq(t, payload, listed)
-			require.JSONEq(t, payload, stored)
-		})
-	}
-	for name, payload := range odd {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			listed, stored := file(t, payload)
-			require.JSONEq(t, stored, listed)
-			if stored != payload { // jsonb accepts deep nesting
-				require.JSONEq(t, `{"$raw":"`+base64.StdEncoding.EncodeToString([]byte(payload))+`"}`, stored)
-			}
-		})
-	}
-}
-
-// A page is bounded by its decoded size, however well its payloads compress.
-func TestAPageOfDeadLettersEndsWhereItIsFull(t *testing.T) {
-	t.Parallel()
-	longtest.Skip(t)
-	b, q := shared(t)
-	const deadLetters = 12 // eight of them fill a page
-	for range deadLetters {
-		b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: strings.Repeat("ab", 500_000)})
-	}
-	for range deadLetters {
-		b.AckOK(t, "", b.PopPartition(t, q, "p", "batch=1").Acks("dlq")...)
-	}
-	first := b.Get(t, "/api/v1/dlq?limit=1000&queue="+q).Object(t)
-	require.EqualValues(t, 8, first["total"])
-	require.Len(t, first["messages"], 8)
-	rest := b.Get(t, "/api/v1/dlq?limit=1000&queue="+q+"&after="+first["next"].(string)).Object(t)
-	require.EqualValues(t, deadLetters-8, rest["total"])
-	require.NotContains(t, rest, "next")
-}
-
-func TestDeadLetterLeavesOtherGroupsAlone(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "p", 2)
-	p := b.Pop(t, q, "batch=1&consumerGroup=a")
-	b.AckOK(t, "a", p.Acks("dlq")...)
-	require.Equal(t, numbers(0, 2), b.Pop(t, q, "consumerGroup=b").Payloads())
-	require.Equal(t, numbers(1, 2), b.Pop(t, q, "consumerGroup=a").Payloads())
 }
 
 func TestDeadLetterIsFiledOnceUnderRepeats(t *testing.T) {

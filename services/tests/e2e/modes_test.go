@@ -98,12 +98,21 @@ func TestPushMaintenance(t *testing.T) {
 	requireUUIDv7(t, items[1].TransactionID)
 	require.False(t, b.DB.HasQueue(t, q+"-new"), "no push reaches the database")
 
-	// Everything except pushes keeps working.
+	// Everything except pushes and replays keeps working.
 	p := b.Pop(t, q, "batch=1")
 	require.Equal(t, numbers(0, 1), p.Payloads())
 	b.AckOK(t, "", p.Acks("completed")...)
+	b.AckOK(t, "g", b.Pop(t, q, "batch=1&consumerGroup=g").Acks("dlq")...)
 	b.Configure(t, q, `{}`)
 	require.Equal(t, http.StatusOK, b.Get(t, "/api/v1/resources/queues/"+q).Status)
+
+	dead := b.DLQ(t, q, "")[0]
+	replay := "/api/v1/dlq/" + dead.ID + "/replay"
+	for _, path := range []string{messagePath(dead.PartitionID, dead.TransactionID) + "/retry", replay} {
+		a := b.Post(t, path, `{}`)
+		require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
+		require.JSONEq(t, `{"success":false,"result":"maintenance","error":"push maintenance is on: the dead letter was left where it is","dlqRowRemoved":false}`, string(a.Body))
+	}
 
 	b.Terminate(t)
 	b.Restart(t)
@@ -112,6 +121,7 @@ func TestPushMaintenance(t *testing.T) {
 	requireModes(t, b, false, false)
 	b.PushQueued(t, harness.Item{Queue: q, Partition: "p", TransactionID: "mine", Payload: 9})
 	require.Equal(t, []string{"1", "9"}, b.Pop(t, q, "batch=10").Payloads(), "what failed was not stored")
+	postOK(t, b, replay, `{}`)
 }
 
 func TestPopMaintenance(t *testing.T) {

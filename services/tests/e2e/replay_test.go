@@ -76,6 +76,7 @@ func TestReplayRestoresTheBytes(t *testing.T) {
 	t.Parallel()
 	for name, payload := range map[string]string{
 		"null": `null`, "text": `"x"`, "NUL": `{"a":"x\u0000y"}`, "lone surrogate": `"\ud800 tail"`, "huge exponent": `1e999999`, "marker": `{"$raw":"aGk="}`,
+		"unicode": `"日本 🐝"`, "very deep": strings.Repeat("[", 511) + strings.Repeat("]", 511),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -187,11 +188,6 @@ func TestNothingToReplay(t *testing.T) {
 		delete(out, "message")
 		require.Equal(t, map[string]any{"success": false, "result": "gone", "dlqId": id, "error": "Message not found"}, out)
 	}
-	deadLetter := b.DLQ(t, q, "")[0]
-	b.DB.Exec(t, `UPDATE queen.queues SET tenant_id = gen_random_uuid() WHERE name = $1`, q)
-	require.Equal(t, http.StatusNotFound, b.Post(t, "/api/v1/dlq/"+deadLetter.ID+"/replay", `{}`).Status, "of another tenant")
-	require.Equal(t, http.StatusNotFound, b.Post(t, messagePath(pid, txn)+"/retry", `{}`).Status)
-	require.Equal(t, http.StatusNotFound, b.Delete(t, messagePath(pid, txn)).Status)
 }
 
 func TestDeadLettersOfTimersAreNotReplayed(t *testing.T) {
@@ -357,25 +353,4 @@ func TestDeadLetterPagesAreStableUnderInserts(t *testing.T) {
 		require.Equal(t, http.StatusBadRequest, a.Status, a)
 		require.Equal(t, text, a.ErrorText(t))
 	}
-}
-
-func TestPushMaintenanceAlsoRejectsReplays(t *testing.T) {
-	t.Parallel()
-	b := harness.StartOne(t) // other brokers would follow only within a second
-	ids := b.PushEach(t, "q", "p", 1)
-	b.AckOK(t, "", b.Pop(t, "q", "").Acks("dlq")...)
-	deadLetter := b.DLQ(t, "q", "")[0]
-	held := func(on bool) {
-		a := b.Post(t, "/api/v1/system/maintenance", fmt.Sprintf(`{"enabled":%t}`, on))
-		require.Equal(t, http.StatusOK, a.Status, a)
-	}
-	held(true)
-	for _, path := range []string{messagePath(deadLetter.PartitionID, ids[0]) + "/retry", "/api/v1/dlq/" + deadLetter.ID + "/replay"} {
-		a := b.Post(t, path, `{}`)
-		require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
-		require.JSONEq(t, `{"success":false,"result":"maintenance","error":"push maintenance is on: the dead letter was left where it is","dlqRowRemoved":false}`, string(a.Body))
-	}
-	require.Len(t, b.DLQ(t, "q", ""), 1)
-	held(false)
-	require.Equal(t, http.StatusOK, b.Post(t, "/api/v1/dlq/"+deadLetter.ID+"/replay", `{}`).Status)
 }

@@ -156,6 +156,7 @@ func TestDeadLetterPayloadsAreShownAsTheyAreStored(t *testing.T) {
 	payloads := []struct{ pushed, shown string }{
 		{`{"a":1}`, `{"a":1}`},
 		{`null`, `null`},
+		{`[-12.5e3,{},"日本 🐝"]`, `[-12.5e3,{},"日本 🐝"]`},
 		{`"\u0000"`, raw(`"\u0000"`)},
 		{`"\ud800"`, raw(`"\ud800"`)},
 		{`1e999999`, raw(`1e999999`)},
