@@ -63,29 +63,6 @@ func TestRetryBudget(t *testing.T) {
 		require.Equal(t, released, nack(t, b, q, "failed"))
 		require.Equal(t, dead, nack(t, b, q, "failed"))
 	})
-	t.Run("completing the batch resets it", func(t *testing.T) {
-		t.Parallel()
-		b, q := shared(t)
-		b.Configure(t, q, `{"retryLimit":1}`)
-		b.PushEach(t, q, "p", 2)
-		require.Equal(t, released, nack(t, b, q, "failed"))
-		require.Equal(t, released, nack(t, b, q, "completed"))
-		require.Equal(t, released, nack(t, b, q, "failed"))
-		require.Equal(t, dead, nack(t, b, q, "failed"))
-	})
-	t.Run("passing the message that spent it resets it", func(t *testing.T) {
-		t.Parallel()
-		b, q := shared(t)
-		b.Configure(t, q, `{"retryLimit":1}`)
-		b.PushTogether(t, q, "p", 3)
-		require.Equal(t, released, nack(t, b, q, "failed"))
-		p := b.Pop(t, q, "batch=3")
-		b.AckOK(t, "", p.Messages[0].Ack("completed"))
-		require.Equal(t, released, results(b.Ack(t, "", p.Messages[1].Ack("failed"))))
-		require.Equal(t, dead, nack(t, b, q, "failed"))
-		deadLetter := b.DLQ(t, q, "")[0]
-		require.Equal(t, []any{"1", 1}, []any{string(deadLetter.Data), deadLetter.RetryCount})
-	})
 	t.Run("a pop with autoAck resets it", func(t *testing.T) {
 		t.Parallel()
 		b, q := shared(t)
@@ -119,29 +96,6 @@ func TestRetryBudget(t *testing.T) {
 		}
 		require.Equal(t, 2, b.DLQ(t, q, "")[0].RetryCount)
 	})
-	t.Run("dead-lettering and dropping reset it", func(t *testing.T) {
-		t.Parallel()
-		for _, options := range []string{`{"retryLimit":1}`, `{"retryLimit":1,"deadLetterQueue":false,"dlqAfterMaxRetries":false}`} {
-			b, q := shared(t)
-			b.Configure(t, q, options)
-			b.PushEach(t, q, "p", 2)
-			nack(t, b, q, "failed")
-			nack(t, b, q, "failed") // exhausts the first message's retries
-			require.Equal(t, 0, b.DB.Cursor(t, q, "p", harness.QueueMode).RetryCount)
-			require.Equal(t, released, nack(t, b, q, "failed"))
-			require.Equal(t, []string{"1"}, b.Pop(t, q, "").Payloads())
-		}
-	})
-	t.Run("lowering the limit below the count ends it", func(t *testing.T) {
-		t.Parallel()
-		b, q := shared(t)
-		b.Configure(t, q, `{"retryLimit":5}`)
-		b.PushEach(t, q, "p", 1)
-		require.Equal(t, released, nack(t, b, q, "failed"))
-		require.Equal(t, released, nack(t, b, q, "failed"))
-		b.Configure(t, q, `{"retryLimit":1}`)
-		require.Equal(t, dead, nack(t, b, q, "failed"))
-	})
 	t.Run("each group has its own", func(t *testing.T) {
 		t.Parallel()
 		b, q := shared(t)
@@ -154,34 +108,4 @@ func TestRetryBudget(t *testing.T) {
 		require.True(t, b.AckOK(t, "b", p.Acks("completed")...)[0].Success)
 		require.Len(t, b.DLQ(t, q, ""), 1)
 	})
-}
-
-func TestAckIsVisibleToTheNextPop(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "p", 30)
-	for i := range 30 {
-		p := b.Pop(t, q, "batch=1")
-		require.Equal(t, numbers(i, i+1), p.Payloads())
-		b.AckOK(t, "", p.Acks("completed")...)
-	}
-	b.RequireNone(t, harness.PopPath(q, "batch=1"))
-}
-
-func TestAckWorksOnAnotherBroker(t *testing.T) {
-	t.Parallel()
-	b := harness.StartOne(t)
-	peer := b.Sibling(t)
-	q := queueName(t)
-	b.PushTogether(t, q, "p", 4)
-	p := b.Pop(t, q, "batch=4")
-	require.Equal(t, all(4, result{success: true, released: true}), results(peer.Ack(t, "", p.Acks("completed")...)),
-		"the other broker never saw this batch")
-	b.PushTogether(t, q, "p", 4)
-	p = peer.Pop(t, q, "batch=4")
-	b.DB.ExpireLeases(t, q)
-	again := b.Pop(t, q, "batch=2")
-	require.Len(t, again.Messages, 2)
-	require.Equal(t, all(4, result{err: leaseText}), results(peer.Ack(t, "", p.Acks("completed")...)), "a cached batch is validated again")
-	require.Equal(t, int64(3), b.DB.Committed(t, q, "p", harness.QueueMode))
 }

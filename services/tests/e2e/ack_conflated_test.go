@@ -62,6 +62,7 @@ func TestBusyProducerDoesNotRenewTheRetriesOfAConflatingGroup(t *testing.T) {
 		m := popNewest(t, b, q, 3)
 		ids = append(ids, m.TransactionID)
 		require.Equal(t, len(ids), m.DeliveryAttempt)
+		require.Equal(t, []int{0, 2, 3}[len(ids)-1], m.Attempt, "the first delivery has no attempt")
 		require.Equal(t, len(ids) == 3, ackResultOf(t, b, route, m, object{"status": "failed"})["dlq"], route)
 	}
 	dead := b.DLQ(t, q, "")

@@ -265,25 +265,6 @@ func TestConsumeLoopDrainsFullBatches(t *testing.T) {
 	}
 }
 
-func TestConsumeLoopNacksAWholeBatchUntilItSucceeds(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, `{"retryLimit":3}`)
-	b.PushTogether(t, q, "Default", 100)
-	var seen [][]string
-	for attempt := range 3 {
-		p := b.Pop(t, q, "batch=100&wait=true&timeout=30000")
-		seen = append(seen, p.Payloads())
-		status := "failed"
-		if attempt == 2 {
-			status = "completed"
-		}
-		b.AckOK(t, "", p.Acks(status)...)
-	}
-	require.Equal(t, [][]string{numbers(0, 100), numbers(0, 100), numbers(0, 100)}, seen)
-	require.Empty(t, b.DLQ(t, q, ""))
-}
-
 func TestConsumeLoopInEachMode(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)

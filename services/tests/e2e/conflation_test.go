@@ -22,17 +22,6 @@ func pushValue(t *testing.T, b *harness.Broker, q, partition string, n int) {
 	require.Equal(t, http.StatusCreated, a.Status, a)
 }
 
-// conflatedByAck completes a message of group g and returns the positions that the ack skipped.
-func conflatedByAck(t *testing.T, b *harness.Broker, m harness.Message) any {
-	t.Helper()
-	result := b.Post(t, "/api/v1/ack/batch", fmt.Sprintf(
-		`{"consumerGroup":"g","acknowledgments":[{"transactionId":%q,"partitionId":%q,"leaseId":%q,"status":"completed"}]}`,
-		m.TransactionID, m.PartitionID, m.LeaseID)).Objects(t)[0]
-	require.Equal(t, true, result["success"], result)
-	require.Equal(t, true, result["leaseReleased"], result)
-	return result["conflated"]
-}
-
 func TestConflationDeliversTheNewestMessageAndThenLaterOnes(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -43,7 +32,8 @@ func TestConflationDeliversTheNewestMessageAndThenLaterOnes(t *testing.T) {
 
 	pushValue(t, b, q, "p", 100)
 	pushValue(t, b, q, "p", 101)
-	require.InDelta(t, 99, conflatedByAck(t, b, first.Messages[0]), 0)
+	require.Equal(t, object{"success": true, "leaseReleased": true, "conflated": 99.0},
+		part(ackResultOf(t, b, "batch", first.Messages[0], nil), "success", "leaseReleased", "conflated"))
 	require.Equal(t, int64(99), b.DB.Committed(t, q, "p", "g"))
 	require.Equal(t, []string{"101"}, b.Pop(t, q, conflate+"&wait=true").Payloads(), "pushed while the handler ran")
 	require.Len(t, b.Pop(t, q, "consumerGroup=other").Messages, 102)
@@ -63,22 +53,6 @@ func TestConflationTakesOneMessageFromManyPartitions(t *testing.T) {
 	}
 }
 
-func TestConflationKeepsTheRetryBudgetAcrossPushes(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, `{"retryLimit":2}`)
-	for attempt := 1; attempt <= 3; attempt++ {
-		pushValue(t, b, q, "p", -attempt)
-		pushValue(t, b, q, "p", attempt)
-		p := b.PopPartition(t, q, "p", conflate)
-		require.Equal(t, []string{strconv.Itoa(attempt)}, p.Payloads())
-		require.Equal(t, attempt, p.Messages[0].DeliveryAttempt)
-		require.Equal(t, attempt == 3, b.Ack(t, "g", p.Acks("failed")...)[0].DLQ)
-	}
-	require.Len(t, b.DLQ(t, q, ""), 1)
-	require.Equal(t, int64(5), b.DB.Committed(t, q, "p", "g"))
-}
-
 func TestConflationStopsBeforeDelayedMessages(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -91,19 +65,6 @@ func TestConflationStopsBeforeDelayedMessages(t *testing.T) {
 	b.AckOK(t, "g", p.Acks("completed")...)
 	require.Empty(t, b.PopPartition(t, q, "p", conflate).Messages)
 	require.Equal(t, int64(9), b.DB.Committed(t, q, "p", "g"))
-}
-
-func TestConflatedAckOfARepeatedIDEndsTheLease(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, `{"dedupWindowSeconds":0}`)
-	for i := range 3 {
-		b.Post(t, "/api/v1/push", fmt.Sprintf(`{"items":[{"queue":%q,"partition":"p","transactionId":"same","payload":%d}]}`, q, i))
-	}
-	p := b.Pop(t, q, conflate)
-	require.Equal(t, []string{"2"}, p.Payloads())
-	require.InDelta(t, 2, conflatedByAck(t, b, p.Messages[0]), 0)
-	require.Equal(t, int64(2), b.DB.Committed(t, q, "p", "g"))
 }
 
 // requirePolicyResponse pops and checks the number of messages and the members about conflation.

@@ -63,18 +63,6 @@ func TestEveryKindOfPopReportsAttemptsAndSuspects(t *testing.T) {
 	}
 }
 
-func TestConflatedMessageInheritsItsAttempts(t *testing.T) {
-	t.Parallel()
-	o := newOperator(t, `{}`)
-	for _, want := range []string{"null", "2", "3"} {
-		o.b.PushTogether(t, o.queue, "p", 2)
-		m := o.popObjects(harness.PopPath(o.queue, o.query("conflation=true")))[0]
-		require.Equal(t, want, mustJSON(t, m["attempt"]))
-		m["status"] = "failed"
-		o.requireResponse("ack", m, http.StatusOK, `"success":true`)
-	}
-}
-
 func TestCheckOfLeases(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t, `{}`)

@@ -131,43 +131,43 @@ func TestTransactionRollsBack(t *testing.T) {
 		p harness.Popped
 	}
 	cases := map[string]struct {
-		bad    func(t *testing.T, w world) (any, []string)
+		bad    func(t *testing.T, w world) any
 		reason string
 		text   func(w world) string // the exact error; if nil, only the substring that clients match is checked
 	}{
-		"duplicate of history": {func(t *testing.T, w world) (any, []string) {
+		"duplicate of history": {func(t *testing.T, w world) any {
 			w.b.PushQueued(t, harness.Item{Queue: w.q + "-old", Partition: "part", TransactionID: "seen", Payload: 0})
-			return push(harness.Item{Queue: w.q + "-old", Partition: "part", TransactionID: "seen", Payload: 1}), nil
+			return push(harness.Item{Queue: w.q + "-old", Partition: "part", TransactionID: "seen", Payload: 1})
 		}, "duplicate", func(w world) string {
 			return `QDUP duplicate messages in queue "` + w.q + `-old" partition "part"; transaction rolled back`
 		}},
-		"ack of an unknown id": {func(_ *testing.T, w world) (any, []string) {
+		"ack of an unknown id": {func(_ *testing.T, w world) any {
 			a := w.p.Messages[1].Ack("completed")
 			a.TransactionID = "ghost"
-			return ack(a), nil
+			return ack(a)
 		}, "ack_rejected", func(world) string { return "QTXN ack references unknown transactionId; transaction rolled back" }},
-		"nack of an unknown id": {func(_ *testing.T, w world) (any, []string) {
+		"nack of an unknown id": {func(_ *testing.T, w world) any {
 			a := w.p.Messages[1].Ack("failed")
 			a.TransactionID = "ghost"
-			return ack(a), nil
+			return ack(a)
 		}, "ack_rejected", func(world) string { return "QTXN ack references unknown transactionId; transaction rolled back" }},
-		"ack above the leased batch": {func(t *testing.T, w world) (any, []string) {
+		"ack above the leased batch": {func(t *testing.T, w world) any {
 			a := w.p.Messages[1].Ack("completed")
 			a.TransactionID = w.b.PushEach(t, w.q, "p", 1)[0]
-			return ack(a), nil
+			return ack(a)
 		}, "ack_rejected", func(world) string { return "QTXN ack references unknown transactionId; transaction rolled back" }},
-		"wrong lease": {func(_ *testing.T, w world) (any, []string) {
+		"wrong lease": {func(_ *testing.T, w world) any {
 			a := w.p.Messages[1].Ack("completed")
 			a.LeaseID = "nonsense"
-			return ack(a), nil
+			return ack(a)
 		}, "ack_rejected", nil},
-		"ack of a group that never popped": {func(_ *testing.T, w world) (any, []string) {
+		"ack of a group that never popped": {func(_ *testing.T, w world) any {
 			a := w.p.Messages[1].Ack("completed")
 			a.ConsumerGroup, a.LeaseID = "stranger", ""
-			return ack(a), nil
+			return ack(a)
 		}, "ack_rejected", nil},
-		"ack of an unknown partition": {func(_ *testing.T, w world) (any, []string) {
-			return ack(harness.Ack{TransactionID: "x", PartitionID: "019a0000-0000-7000-8000-000000000000", Status: "completed"}), nil
+		"ack of an unknown partition": {func(_ *testing.T, w world) any {
+			return ack(harness.Ack{TransactionID: "x", PartitionID: "019a0000-0000-7000-8000-000000000000", Status: "completed"})
 		}, "ack_rejected", nil},
 	}
 	for name, c := range cases {
@@ -175,9 +175,9 @@ func TestTransactionRollsBack(t *testing.T) {
 			t.Parallel()
 			b, q, p := leased(t, 2, "")
 			w := world{b, q, p}
-			bad, leases := c.bad(t, w)
+			bad := c.bad(t, w)
 			good := []any{push(harness.Item{Queue: q + "-to", Payload: 1}), ack(p.Messages[0].Ack("completed"))}
-			response := b.Reject(t, c.reason, harness.Transaction{Operations: append(good, bad), RequiredLeases: leases})
+			response := b.Reject(t, c.reason, tx(append(good, bad)...))
 			require.Contains(t, response.Error, "rolled back")
 			if c.text != nil {
 				require.Equal(t, c.text(w), response.Error)
