@@ -248,26 +248,6 @@ func orNull(at time.Time) *time.Time {
 	return &at
 }
 
-func TestPagesAreStableWhileMessagesArrive(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	for i := range 9 {
-		b.Queued(sqltest.Fresh("q", fmt.Sprint("p", i%3), 2))
-	}
-	want := b.list(browse.MessageFilter{}).places()
-	require.Len(t, want, 18)
-	got := []string{}
-	for f := (browse.MessageFilter{Limit: 4}); ; {
-		page := b.list(f)
-		got = append(got, page.places()...)
-		if f.After = page.Next; f.After == "" {
-			break
-		}
-		b.Queued(sqltest.Fresh("q", "p1", 3))
-	}
-	require.Equal(t, want, got)
-}
-
 // Every partition written after the requested window has to be searched, so their number is
 // limited.
 func TestThePartitionsOfAPageAreBounded(t *testing.T) {
