@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"context"
 	"math"
 	"net/http"
 	"testing"
@@ -29,13 +28,7 @@ func TestAnalyticsOfAnInstallation(t *testing.T) {
 	b.AckOK(t, "g", p.Messages[2].Ack("dlq"))
 	require.Len(t, b.Pop(t, q, "batch=1&consumerGroup=g").Messages, 1) // stays leased
 	b.Pop(t, "orders.other", "").RequireEmpty(t)
-	waiting, cancel := context.WithCancel(t.Context())
-	gone := make(chan struct{})
-	go func() {
-		defer close(gone)
-		_, _ = b.TryPop(waiting, "/api/v1/pop/queue/"+idle+"?wait=true&timeout=60000")
-	}()
-	defer func() { cancel(); <-gone }()
+	park(t.Context(), b, harness.PopPath(idle, "wait=true&timeout=60000"))
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		assert.NotEmpty(c, b.Get(t, "/api/v1/analytics/queue-parked-replicas").Object(t)["series"]) // one point per minute
 		assert.Equal(c, int64(6), countedOf(t, b.DB, q).PushMessages)
@@ -43,7 +36,7 @@ func TestAnalyticsOfAnInstallation(t *testing.T) {
 		assert.Equal(c, int64(3), countedOf(t, b.DB, q).AckSuccess)
 		assert.Equal(c, int64(1), countedOf(t, b.DB, q).PartitionsCreated)
 	}, 20*time.Second, 100*time.Millisecond)
-	refreshStats(t, b)
+	postOK(t, b, "/api/v1/stats/refresh", "")
 
 	checkOverview(t, b)
 	checkStatus(t, b, q)

@@ -18,8 +18,7 @@ const conflate = "consumerGroup=g&conflation=true"
 // pushValue pushes one number to a partition.
 func pushValue(t *testing.T, b *harness.Broker, q, partition string, n int) {
 	t.Helper()
-	a := b.Post(t, "/api/v1/push", fmt.Sprintf(`{"items":[{"queue":%q,"partition":%q,"payload":%d}]}`, q, partition, n))
-	require.Equal(t, http.StatusCreated, a.Status, a)
+	b.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: n})
 }
 
 func TestConflationDeliversTheNewestMessageAndThenLaterOnes(t *testing.T) {
@@ -156,14 +155,10 @@ func TestConflationPolicyOnTwoBrokers(t *testing.T) {
 	t.Run("pop maintenance", func(t *testing.T) {
 		const paused = `{"success":true,"messages":[],"paused":true,"conflation":true}`
 		q := queueName(t)
-		parked := make(chan harness.Popped, 1)
-		go func() {
-			p, _ := one.TryPop(t.Context(), harness.PopPath(q, conflate+"&wait=true"))
-			parked <- p
-		}()
+		w := park(t.Context(), one, harness.PopPath(q, conflate+"&wait=true"))
 		harness.Eventually(t, time.Minute, "the pop is parked", func() bool { return one.Metric(t, "queen_pop_parked") == 1 })
 		require.Equal(t, http.StatusOK, one.Post(t, "/api/v1/system/maintenance/pop", `{"enabled":true}`).Status)
-		require.JSONEq(t, paused, string((<-parked).Body))
+		require.JSONEq(t, paused, string(w.wait(t).Body))
 		for _, path := range routes(q) {
 			require.JSONEq(t, paused, string(one.Get(t, path+conflate).Body))
 			require.Equal(t, http.StatusNoContent, one.Get(t, path+"consumerGroup=g").Status)

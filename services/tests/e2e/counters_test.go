@@ -69,17 +69,13 @@ func TestBrokersWriteWhatTheyCount(t *testing.T) {
 	// A waiting pop is recorded under its own broker.
 	idle := q + "-idle"
 	waiting, cancel := context.WithCancel(t.Context())
-	gone := make(chan struct{})
-	go func() {
-		defer close(gone)
-		_, _ = two.TryPop(waiting, "/api/v1/pop/queue/"+idle+"?wait=true&timeout=60000")
-	}()
+	w := park(waiting, two, harness.PopPath(idle, "wait=true&timeout=60000"))
 	require.Eventually(t, func() bool {
 		return harness.Value[int64](t, one.DB, `SELECT count(*) FROM queen.queue_parked_replica AS r JOIN queen.queues AS q ON q.id = r.queue_id
 			WHERE q.name = $1 AND r.hostname = 'two' AND r.parked_count > 0`, idle) > 0
 	}, 20*time.Second, 50*time.Millisecond)
 	cancel()
-	<-gone
+	<-w.done
 
 	// Counts since the last flush are written at shutdown.
 	one.PushTogether(t, q, "a", 5)

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"net/http"
 	"testing"
 	"time"
 
@@ -22,9 +21,7 @@ func TestDeadLetterRow(t *testing.T) {
 		b.AckOK(t, "g", ack)
 	}
 
-	a := b.Get(t, "/api/v1/dlq?queue="+q)
-	require.Equal(t, http.StatusOK, a.Status)
-	page := a.Object(t)
+	page := getObject(t, b, "/api/v1/dlq?queue="+q)
 	requireKeys(t, page, "messages", "pagination", "total")
 	require.Equal(t, map[string]any{"limit": 100.0, "offset": 0.0}, page["pagination"])
 	require.InDelta(t, 1, page["total"], 0)

@@ -49,14 +49,10 @@ func TestWaitingFetches(t *testing.T) {
 	t.Log("the first message of a partition reaches every fetch and a parked pop")
 	one, two := startFetch(ctx, t, b, fetchAt("q", "other", 0), fetchAt("q", "p", 0)), startFetch(ctx, t, b, fetchAt("q", "p", 0))
 	awaitFetches(t, b, 2)
-	popped := make(chan harness.Popped, 1)
-	go func() {
-		p, _ := b.TryPop(ctx, harness.PopPartitionPath("q", "p", "wait=true&timeout=30000"))
-		popped <- p
-	}()
+	w := park(ctx, b, harness.PopPartitionPath("q", "p", "wait=true&timeout=30000"))
 	b.PushEach(t, "q", "p", 1)
 	require.Equal(t, []string{"1 of [0,1)", "1 of [0,1)"}, []string{entriesOf(t, one())[1].summary(), entriesOf(t, two())[0].summary()})
-	require.Len(t, (<-popped).Messages, 1)
+	require.Len(t, w.wait(t).Messages, 1)
 
 	t.Log("a write that nothing announces is found")
 	other := b.Sibling(t)

@@ -43,14 +43,6 @@ func groupsOf(t *testing.T, b *harness.Broker, queue string) (found []object) {
 	return found
 }
 
-// ageSegments backdates all segments of a partition, and its oldest_live_at watermark.
-func ageSegments(t *testing.T, b *harness.Broker, pid string, by time.Duration) {
-	t.Helper()
-	b.DB.Exec(t, `UPDATE queen.log_segments SET created_at = created_at - make_interval(secs => $2) WHERE partition_id = $1`, pid, by.Seconds())
-	b.DB.Exec(t, `UPDATE queen.log_partitions SET oldest_live_at = (SELECT min(created_at) FROM queen.log_segments WHERE partition_id = $1)
-		WHERE id = $1`, pid)
-}
-
 // soonPop returns the query that a client's consume loop sends.
 func soonPop(group string, batch int) string {
 	return fmt.Sprintf("consumerGroup=%s&batch=%d&wait=true&timeout=5000&subscriptionMode=all&partitions=100", group, batch)
@@ -103,7 +95,7 @@ func TestGroupLagIsThatOfTheOldestMessage(t *testing.T) {
 	b.PopPartition(t, q, "part-01", "consumerGroup=g&batch=1")
 	b.AckOK(t, "g", b.PopPartition(t, q, "part-02", "consumerGroup=g&batch=4").Acks("completed")...)
 	for i, age := range []time.Duration{2 * time.Hour, time.Hour, 9 * time.Hour} {
-		ageSegments(t, b, b.DB.PartitionID(t, q, partitions(3)[i]), age)
+		operator{t, b, q, "g"}.backdate(partitions(3)[i], int(age.Seconds()))
 	}
 	// The two consumed messages of the first partition are even older.
 	b.DB.Exec(t, `UPDATE queen.log_segments SET created_at = created_at - interval '5 hours' WHERE partition_id = $1 AND base_offset < 2`,
@@ -172,9 +164,7 @@ func TestGroupDetailsArePaged(t *testing.T) {
 		"limit=0": "limit must be a whole number from 1 to 10000",
 		"after=x": "after needs a queue: it is the partition to go on behind",
 	} {
-		a := b.Get(t, path+"?"+query)
-		require.Equal(t, http.StatusBadRequest, a.Status, a)
-		require.Equal(t, text, a.ErrorText(t))
+		require.Equal(t, text, errorOf(t, b, path+"?"+query, http.StatusBadRequest))
 	}
 }
 
@@ -189,7 +179,7 @@ func TestLaggingPartitions(t *testing.T) {
 	ids := make([]string, 4)
 	for i, age := range []time.Duration{90 * time.Minute, 3 * time.Hour, 10 * time.Minute, 5 * time.Hour} {
 		ids[i] = b.DB.PartitionID(t, q, partitions(4)[i])
-		ageSegments(t, b, ids[i], age)
+		operator{t, b, q, "g"}.backdate(partitions(4)[i], int(age.Seconds()))
 	}
 	// The last partition is evicted as a whole.
 	b.DB.Exec(t, `DELETE FROM queen.log_segments WHERE partition_id = $1`, ids[3])
@@ -224,9 +214,7 @@ func TestLaggingPartitions(t *testing.T) {
 		"minLagSeconds=2147483648": "minLagSeconds must be a whole number from 0 to 2147483647",
 		"limit=0":                  "limit must be a whole number from 1 to 1000",
 	} {
-		a := b.Get(t, groupsPath+"/lagging?"+query)
-		require.Equal(t, http.StatusBadRequest, a.Status, a)
-		require.Equal(t, text, a.ErrorText(t))
+		require.Equal(t, text, errorOf(t, b, groupsPath+"/lagging?"+query, http.StatusBadRequest))
 	}
 }
 

@@ -78,28 +78,22 @@ func TestLongPollIsWoken(t *testing.T) {
 		"partition": func(q string) string { return harness.PopPartitionPath(q, "p", wait) },
 		"discovery": func(q string) string { return "/api/v1/pop?" + wait + "&namespace=" + q },
 	} {
-		t.Run("by a push, "+route, func(t *testing.T) {
-			t.Parallel()
-			q := queueName(t)
-			w := park(t.Context(), b, path(q))
-			if route == "group" {
-				awaitRegistered(t, b, q, "g")
-			}
-			w.requireParked(t, 500*time.Millisecond)
-			b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 1})
-			soon(t, w, "1")
-		})
-		t.Run("by a transaction, "+route, func(t *testing.T) {
-			t.Parallel()
-			q := queueName(t)
-			w := park(t.Context(), b, path(q))
-			if route == "group" {
-				awaitRegistered(t, b, q, "g")
-			}
-			w.requireParked(t, 500*time.Millisecond)
-			b.Commit(t, tx(push(harness.Item{Queue: q, Partition: "p", Payload: 1})))
-			soon(t, w, "1")
-		})
+		for by, write := range map[string]func(t *testing.T, item harness.Item){
+			"a push":        func(t *testing.T, item harness.Item) { b.PushQueued(t, item) },
+			"a transaction": func(t *testing.T, item harness.Item) { b.Commit(t, tx(push(item))) },
+		} {
+			t.Run("by "+by+", "+route, func(t *testing.T) {
+				t.Parallel()
+				q := queueName(t)
+				w := park(t.Context(), b, path(q))
+				if route == "group" {
+					awaitRegistered(t, b, q, "g")
+				}
+				w.requireParked(t, 500*time.Millisecond)
+				write(t, harness.Item{Queue: q, Partition: "p", Payload: 1})
+				soon(t, w, "1")
+			})
+		}
 	}
 	for status, next := range map[string]string{"completed": "1", "dlq": "1", "failed": "0", "retry": "0"} {
 		release := map[string]func(t *testing.T, m harness.Message){

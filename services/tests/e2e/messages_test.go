@@ -170,9 +170,7 @@ func TestBadMessageParametersAreRejected(t *testing.T) {
 		"queue=" + url.QueryEscape(repeat(256)): "queue: longer than 255 characters",
 		"after=%00":                             "after holds a NUL",
 	} {
-		a := b.Get(t, "/api/v1/messages?"+query)
-		require.Equal(t, http.StatusBadRequest, a.Status, "%s: %s", query, a)
-		require.Equal(t, want, a.ErrorText(t), query)
+		require.Equal(t, want, errorOf(t, b, "/api/v1/messages?"+query, http.StatusBadRequest), query)
 	}
 	for _, query := range []string{"limit=1", "limit=1000", "limit=1001", "offset=0", "offset=10000"} {
 		require.Equal(t, http.StatusOK, b.Get(t, "/api/v1/messages?"+query).Status, query)
@@ -302,9 +300,7 @@ func TestMessageDetail(t *testing.T) {
 	}, m)
 
 	for _, path := range []string{messagePath(pid, "never"), messagePath(zeroUUID, "other"), messagePath("nonsense", "other")} {
-		a := b.Get(t, path)
-		require.Equal(t, http.StatusNotFound, a.Status, "%s: %s", path, a)
-		require.Equal(t, "Message not found", a.ErrorText(t))
+		require.Equal(t, "Message not found", errorOf(t, b, path, http.StatusNotFound))
 	}
 }
 

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"context"
 	"maps"
 	"net/http"
 	"slices"
@@ -267,13 +266,7 @@ func TestMetricsOfAnInstallationAtWork(t *testing.T) {
 	scheduleInDatabase(t, b.DB, q+"-timers", "now")
 	idle := q + "-idle"
 	b.Configure(t, idle, `{}`)
-	waiting, cancel := context.WithCancel(t.Context())
-	gone := make(chan struct{})
-	go func() {
-		defer close(gone)
-		_, _ = b.TryPop(waiting, "/api/v1/pop/queue/"+idle+"?wait=true&timeout=60000")
-	}()
-	defer func() { cancel(); <-gone }()
+	park(t.Context(), b, harness.PopPath(idle, "wait=true&timeout=60000"))
 
 	m := harness.StartMaintainer(t, b.DB, b.DB.Monitor(t)...) // it polls at startup and then every ten seconds
 

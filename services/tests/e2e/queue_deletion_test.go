@@ -24,11 +24,7 @@ func TestWaitingPopDoesNotCreateADeletedQueue(t *testing.T) {
 			t.Parallel()
 			b, q := shared(t)
 			exists := func() bool { return b.Get(t, "/api/v1/resources/queues/"+q).Status == http.StatusOK }
-			done := make(chan harness.Popped, 1)
-			go func() {
-				popped, _ := b.TryPop(t.Context(), path(q))
-				done <- popped
-			}()
+			w := park(t.Context(), b, path(q))
 			harness.Eventually(t, time.Minute, "a new pop creates the queue, and is recorded", func() bool {
 				return exists() && harness.Value[bool](t, b.DB,
 					`SELECT count(*) > 0 FROM queen.consumer_polls WHERE target = queen.consumer_poll_target_v1($1, '', '')`, q)
@@ -39,7 +35,7 @@ func TestWaitingPopDoesNotCreateADeletedQueue(t *testing.T) {
 
 			b.Configure(t, q, `{}`)
 			b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 1})
-			require.Equal(t, []string{"1"}, (<-done).Payloads(), "the pop serves the new queue")
+			require.Equal(t, []string{"1"}, w.wait(t).Payloads(), "the pop serves the new queue")
 		})
 	}
 }

@@ -48,9 +48,7 @@ func with(base map[string]any, keyValues ...any) map[string]any {
 func TestConfigureResponseHasTheDocumentedShape(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	a := b.Post(t, "/api/v1/configure", fmt.Sprintf(`{"queue":%q,"namespace":"depot","task":"scan","options":{"leaseTime":45,"retryLimit":2}}`, q))
-	require.Equal(t, http.StatusOK, a.Status, a)
-	body := a.Object(t)
+	body := postOK(t, b, "/api/v1/configure", fmt.Sprintf(`{"queue":%q,"namespace":"depot","task":"scan","options":{"leaseTime":45,"retryLimit":2}}`, q))
 	id := body["queueId"].(string)
 	require.Equal(t, map[string]any{
 		"configured": true, "queueId": id, "partitionId": nil, "queue": q, "namespace": "depot", "task": "scan", "storage": "segments",
@@ -95,9 +93,7 @@ func TestConfigureForms(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, q := shared(t)
-			a := b.Post(t, "/api/v1/configure", fmt.Sprintf(c.body, q))
-			require.Equal(t, http.StatusOK, a.Status, a)
-			body := a.Object(t)
+			body := postOK(t, b, "/api/v1/configure", fmt.Sprintf(c.body, q))
 			require.Equal(t, c.options, body["options"])
 			require.Equal(t, []any{c.namespace, c.task}, []any{body["namespace"], body["task"]})
 		})

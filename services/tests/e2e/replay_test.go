@@ -31,9 +31,7 @@ func TestRetryReplaysTheNewestDeadLetter(t *testing.T) {
 	b, q, pid, txn := deadLettered(t, map[string]any{"n": 1}, "a", "b")
 	newest := b.DLQ(t, q, "")[0]
 	require.Equal(t, "b", newest.ConsumerGroup)
-	a := b.Post(t, messagePath(pid, txn)+"/retry", `{}`)
-	require.Equal(t, http.StatusOK, a.Status, a)
-	out := a.Object(t)
+	out := postOK(t, b, messagePath(pid, txn)+"/retry", `{}`)
 	as := out["replayedAs"].(map[string]any)
 	requireUUIDv7(t, as["message_id"].(string))
 	require.Equal(t, map[string]any{
@@ -58,18 +56,9 @@ func TestReplayWakesAWaitingPop(t *testing.T) {
 	t.Parallel()
 	b, q, _, _ := deadLettered(t, "x", "g")
 	deadLetter := b.DLQ(t, q, "")[0]
-	done := make(chan harness.Popped, 1)
-	go func() { // the pop either waits or arrives after the replay
-		p, err := b.TryPop(t.Context(), harness.PopPath(q, "consumerGroup=g&wait=true&timeout=20000"))
-		if err != nil {
-			t.Error(err)
-		}
-		done <- p
-	}()
-	a := b.Post(t, "/api/v1/dlq/"+deadLetter.ID+"/replay", "")
-	require.Equal(t, http.StatusOK, a.Status, a)
-	p := <-done
-	require.Equal(t, []string{"dlq:" + deadLetter.ID}, p.IDs())
+	w := park(t.Context(), b, harness.PopPath(q, "consumerGroup=g&wait=true&timeout=20000")) // it either waits or arrives after the replay
+	postOK(t, b, "/api/v1/dlq/"+deadLetter.ID+"/replay", "")
+	require.Equal(t, []string{"dlq:" + deadLetter.ID}, w.wait(t).IDs())
 }
 
 func TestReplayRestoresTheBytes(t *testing.T) {
@@ -349,8 +338,6 @@ func TestDeadLetterPagesAreStableUnderInserts(t *testing.T) {
 	for query, text := range map[string]string{
 		"after=1.x": `after must be the "next" of an earlier page`, "after=x&offset=1": "after and offset exclude each other",
 	} {
-		a := b.Get(t, "/api/v1/dlq?"+query)
-		require.Equal(t, http.StatusBadRequest, a.Status, a)
-		require.Equal(t, text, a.ErrorText(t))
+		require.Equal(t, text, errorOf(t, b, "/api/v1/dlq?"+query, http.StatusBadRequest))
 	}
 }

@@ -20,14 +20,6 @@ func getObject(t *testing.T, b *harness.Broker, path string) object {
 	return a.Object(t)
 }
 
-// refreshStats recomputes the statistics and returns the summary.
-func refreshStats(t *testing.T, b *harness.Broker) object {
-	t.Helper()
-	a := b.Post(t, "/api/v1/stats/refresh", "")
-	require.Equal(t, http.StatusOK, a.Status, a)
-	return a.Object(t)
-}
-
 // requireMillisecond checks the timestamp format of the management routes.
 func requireMillisecond(t *testing.T, value any) {
 	t.Helper()
@@ -143,7 +135,7 @@ func TestRefreshedQueueStatistics(t *testing.T) {
 	ns := q + "-ns" // unique to this test
 	b.Configure(t, q, fmt.Sprintf(`{"namespace":%q,"task":%q}`, ns, ns))
 	b.Configure(t, q+"-2", fmt.Sprintf(`{"namespace":%q}`, ns))
-	sum := refreshStats(t, b)
+	sum := postOK(t, b, "/api/v1/stats/refresh", "")
 	require.Equal(t, "segments", sum["engine"])
 	require.Positive(t, sum["segPartitions"])
 
@@ -202,9 +194,7 @@ func TestChangedPartitions(t *testing.T) {
 		b.PushEach(t, q, partition, 2)
 	}
 	ask := func(entries string) object {
-		a := b.Post(t, "/api/v1/partitions/changed", `{"entries":`+entries+`}`)
-		require.Equal(t, http.StatusOK, a.Status, a)
-		body := a.Object(t)
+		body := postOK(t, b, "/api/v1/partitions/changed", `{"entries":`+entries+`}`)
 		requireKeys(t, body, "safeTime", "safeTimeDegraded", "entries")
 		_, err := time.Parse("2006-01-02T15:04:05.000000Z", body["safeTime"].(string))
 		require.NoError(t, err)

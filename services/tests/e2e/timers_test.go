@@ -211,16 +211,9 @@ func TestTimersClientArrive(t *testing.T) {
 		for _, path := range []string{
 			harness.PopPath(q, "wait=true&timeout=30000&autoAck=true"), harness.PopPartitionPath(q, "part", "wait=true&timeout=30000&autoAck=true"),
 		} {
-			popped := make(chan harness.Popped, 1)
-			go func() {
-				p, err := b.TryPop(t.Context(), path)
-				if err != nil {
-					t.Error(err)
-				}
-				popped <- p
-			}()
+			w := park(t.Context(), b, path)
 			timers(t, b, asJS(), schedule(q, "k", 300, 1, "partition", "part"))
-			require.Len(t, (<-popped).Messages, 1)
+			require.Len(t, w.wait(t).Messages, 1)
 		}
 	})
 	t.Run("in the order of their instants within a partition", func(t *testing.T) {

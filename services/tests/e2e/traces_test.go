@@ -108,9 +108,7 @@ func TestBadTracesAreRejected(t *testing.T) {
 		tracesPath + "/by-name/a%00":                "traceName: holds a NUL",
 		tracesPath + "/" + zeroUUID + "/t?limit=-1": "limit must be a whole number from 1 to 1000",
 	} {
-		a := b.Get(t, path)
-		require.Equal(t, http.StatusBadRequest, a.Status, "%s: %s", path, a)
-		require.Equal(t, want, a.ErrorText(t), path)
+		require.Equal(t, want, errorOf(t, b, path, http.StatusBadRequest), path)
 	}
 	require.JSONEq(t, `{"traces":[]}`, string(b.Get(t, tracesPath+"/nonsense/t").Body))
 	require.JSONEq(t, `{"traces":[]}`, string(b.Get(t, tracesPath+"/"+zeroUUID+"/"+q).Body))

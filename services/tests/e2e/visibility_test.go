@@ -131,25 +131,13 @@ func TestMinPopWaitTimeWaitsForAFullBatch(t *testing.T) {
 	require.Len(t, b.Pop(t, q, "batch=1&wait=true&consumerGroup=single").Messages, 1, "a batch of one is never held")
 	require.Len(t, b.PopPartition(t, q, "Default", "batch=10&wait=true&consumerGroup=pinned").Messages, 1, "only the wildcard route holds")
 
-	held := make(chan harness.Popped, 1)
-	began := time.Now()
-	go func() {
-		p, err := b.TryPop(t.Context(), harness.PopPath(q, "batch=3&wait=true&timeout=50000"))
-		if err != nil {
-			t.Error(err)
-		}
-		held <- p
-	}()
+	w := park(t.Context(), b, harness.PopPath(q, "batch=3&wait=true&timeout=50000"))
 	for i := 1; i < 3; i++ {
-		select {
-		case p := <-held:
-			require.Fail(t, "returned before the batch was full", "%s", p.Response)
-		case <-time.After(300 * time.Millisecond):
-		}
+		w.requireParked(t, 300*time.Millisecond)
 		b.PushQueued(t, harness.Item{Queue: q, Payload: i})
 	}
-	require.Equal(t, numbers(0, 3), (<-held).Payloads())
-	require.Less(t, time.Since(began), 20*time.Second, "ends when the batch is full, not with the window")
+	require.Equal(t, numbers(0, 3), w.wait(t).Payloads())
+	require.Less(t, w.took, 20*time.Second, "ends when the batch is full, not with the window")
 }
 
 func TestVisibilityOptionsChangeAtOnceInSQL(t *testing.T) {
