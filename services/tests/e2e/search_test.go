@@ -187,12 +187,18 @@ func TestSearchListsTheNewestDeadLettersOfAnID(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	var all []string
-	for i := range 101 {
-		partition := fmt.Sprint("p", i)
-		b.PushQueued(t, harness.Item{Queue: q, Partition: partition, TransactionID: "same", Payload: 1})
-		b.AckOK(t, "", b.PopPartition(t, q, partition, "batch=1").Acks("dlq")...)
-		if all = append(all, partition+"@0"); len(all) >= 100 {
-			require.ElementsMatch(t, all[len(all)-100:], searchToEnd(t, b, searchPath+"transactionId=same&queue="+q).dead)
+	for _, n := range []int{1, 99, 1} { // the last one displaces the first
+		items := make([]harness.Item, n)
+		for i := range items {
+			items[i] = harness.Item{Queue: q, Partition: fmt.Sprint("p", len(all)), TransactionID: "same", Payload: 1}
+			all = append(all, items[i].Partition+"@0")
 		}
+		b.PushQueued(t, items...)
+		for left := n; left > 0; {
+			popped := b.Pop(t, q, "partitions=100&wait=true")
+			require.NotEmpty(t, popped.Messages)
+			left -= len(b.AckOK(t, "", popped.Acks("dlq")...))
+		}
+		require.ElementsMatch(t, all[max(len(all)-100, 0):], searchToEnd(t, b, searchPath+"transactionId=same&queue="+q).dead)
 	}
 }

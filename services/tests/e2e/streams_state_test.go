@@ -57,28 +57,41 @@ func TestStreamStateFilters(t *testing.T) {
 	require.Empty(t, s.state(t, members{"partition_id": s.b.DB.PartitionID(t, s.source, "other")}))
 }
 
-func TestStreamStateLimit(t *testing.T) {
+func (s *streamQuery) requireTooLarge(t *testing.T, path string, more members) {
+	t.Helper()
+	requireMember(t, s.b.Post(t, path, s.body(t, more)), http.StatusRequestEntityTooLarge, "error", "state_too_large")
+}
+
+// PostgreSQL writes numbers in full, so a small request can exceed the limit.
+func TestStreamStateIsLimited(t *testing.T) {
+	t.Parallel()
+	s := newStream(t, harness.Shared(t), 1)
+	s.requireTooLarge(t, cyclePath, members{"state_ops": []members{upsertOp("k", json.RawMessage(arrayOf("1e100000", 200)))}})
+	require.Empty(t, s.state(t, nil))
+
+	for _, key := range []string{"k", "l"} {
+		s.write(t, upsertOp(key, json.RawMessage(arrayOf("1e100000", 85))))
+	}
+	s.write(t, upsertOp("more", 1))
+	s.requireTooLarge(t, stateGetPath, nil)
+	require.Equal(t, []string{"more"}, s.keys(t, members{"key_prefix": "m"}))
+}
+
+func TestStreamStateLimitIsExact(t *testing.T) {
+	longtest.Skip(t)
 	t.Parallel()
 	const limit = 16 << 20
 	s := newStream(t, harness.Shared(t), 1)
-	requireTooLarge := func(path string, more members) {
-		t.Helper()
-		res := s.b.Post(t, path, s.body(t, more))
-		require.Equal(t, http.StatusRequestEntityTooLarge, res.Status)
-		require.Equal(t, "state_too_large", res.Object(t)["error"])
-	}
 	largest := strings.Repeat("x", limit-len(`k""`))
-	requireTooLarge(cyclePath, members{"state_ops": []members{upsertOp("k", largest+"x")}})
-	// PostgreSQL writes numbers in full, and a space after each comma.
-	requireTooLarge(cyclePath, members{"state_ops": []members{upsertOp("k", json.RawMessage("["+strings.Repeat("1e100000,", 200)+"1]"))}})
-	requireTooLarge(cyclePath, members{"state_ops": []members{upsertOp("k", []any{largest[4:], 1})}})
+	s.requireTooLarge(t, cyclePath, members{"state_ops": []members{upsertOp("k", largest+"x")}})
+	// PostgreSQL writes a space after each comma.
+	s.requireTooLarge(t, cyclePath, members{"state_ops": []members{upsertOp("k", []any{largest[4:], 1})}})
 	require.Empty(t, s.state(t, nil))
 
 	s.write(t, upsertOp("k", largest))
 	require.Len(t, s.state(t, nil)[0].Value, limit-1)
 	s.write(t, upsertOp("more", 1))
-	requireTooLarge(stateGetPath, nil)
-	require.Equal(t, []string{"more"}, s.keys(t, members{"key_prefix": "m"}))
+	s.requireTooLarge(t, stateGetPath, nil)
 }
 
 type listedQuery struct {

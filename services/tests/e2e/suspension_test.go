@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -213,7 +214,7 @@ func TestSuspensionUnderLoadStopsOneTenantExactly(t *testing.T) {
 		want := n.Load() + 40
 		harness.Eventually(t, time.Minute, "the load goes on", func() bool { return n.Load() >= want })
 	}
-	for range 5 {
+	for range longtest.Pick(2, 5) {
 		awaitMore(&loads[leaving].acked)
 		suspendUnnoticed(t, s.DB, leaving)
 		before := tenantData(t, s.DB, leaving)
