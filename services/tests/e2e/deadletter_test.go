@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -91,10 +92,14 @@ func TestErrorOfAPlainNackIsNotStored(t *testing.T) {
 
 func TestLeaselessDeadLetterUsesTheHolder(t *testing.T) {
 	t.Parallel()
-	for _, status := range []string{"dlq", "failed"} {
-		t.Run(status, func(t *testing.T) {
+	for _, name := range []string{"dlq", "failed", "dlq expired"} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, q, p := leased(t, 2, `{"retryLimit":0}`)
+			status, expired := strings.CutSuffix(name, " expired")
+			if expired {
+				b.DB.ExpireLeases(t, q)
+			}
 			ack := p.Messages[0].Ack(status)
 			ack.LeaseID = ""
 			require.Equal(t, result{success: true, released: true, dlq: true}, results(b.Ack(t, "", ack))[0])

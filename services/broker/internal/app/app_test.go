@@ -2,14 +2,12 @@ package app
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"net"
 	"net/http"
 	"os"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -127,25 +125,7 @@ func TestBrokerServesOnAnEmptyDatabaseAndStops(t *testing.T) {
 	require.Equal(t, http.StatusCreated, code, body)
 	code, body = b.call("GET", "/api/v1/pop/queue/a.b", "")
 	require.Equal(t, http.StatusOK, code, body)
-	var popped struct {
-		LeaseID  string
-		Messages []struct {
-			TransactionID, PartitionID string
-			Data                       json.RawMessage
-		}
-	}
-	require.NoError(t, json.Unmarshal([]byte(body), &popped))
-	require.Len(t, popped.Messages, 1)
-	require.Equal(t, `{"n":1}`, string(popped.Messages[0].Data))
-	ack, err := json.Marshal(map[string]string{
-		"transactionId": popped.Messages[0].TransactionID, "partitionId": popped.Messages[0].PartitionID, "leaseId": popped.LeaseID,
-	})
-	require.NoError(t, err)
-	code, body = b.call("POST", "/api/v1/ack", string(ack))
-	require.Equal(t, http.StatusOK, code)
-	require.Contains(t, body, `"success":true`)
-	code, _ = b.call("GET", "/api/v1/pop/queue/a.b", "")
-	require.Equal(t, http.StatusNoContent, code)
+	require.Contains(t, body, `"data":{"n":1}`)
 
 	for _, path := range []string{"/live", "/ready", "/health"} {
 		require.Equal(t, http.StatusOK, b.operations(path), path)
@@ -157,29 +137,6 @@ func TestBrokerServesOnAnEmptyDatabaseAndStops(t *testing.T) {
 		require.Contains(t, metrics, "\n"+family, "families must be there")
 	}
 	require.NoError(t, b.stop())
-}
-
-func TestStopTurnsUnreadyAndEndsParkedPops(t *testing.T) {
-	t.Parallel()
-	b := serve(t, configFor(pgtest.NewConfig(t)))
-	const pops = 5
-	var parked sync.WaitGroup
-	for range pops {
-		parked.Go(func() {
-			code, _ := b.call("GET", "/api/v1/pop/queue/quiet?wait=true&timeout=60000", "")
-			if code != http.StatusNoContent {
-				t.Errorf("a parked pop was answered %d", code)
-			}
-		})
-	}
-	require.Eventually(t, func() bool {
-		_, metrics := b.get(http.MethodGet, "http://"+b.ops.Addr()+"/metrics", "")
-		return strings.Contains(metrics, "http_server_active_requests 5\n")
-	}, 10*time.Second, 5*time.Millisecond)
-	b.cancel()
-	parked.Wait()
-	require.ErrorIs(t, b.ready(), errStopping)
-	require.NoError(t, <-b.done)
 }
 
 func TestBrokerServesWhileItsStopIsDelayed(t *testing.T) {

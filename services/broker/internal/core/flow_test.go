@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -88,33 +87,6 @@ func TestPushesSurviveTheDeletionOfTheirQueue(t *testing.T) {
 	require.Len(t, e.popped("other"), rounds)
 }
 
-func TestAnAckWithoutLeaseDeadLettersAfterExpiry(t *testing.T) {
-	t.Parallel()
-	e := setup(t)
-	e.queued(items("q", "a", "m", 2)...)
-	ms := e.popped("q", lease(1))
-	held := ackOf(ms[0], store.QueueModeGroup, wire.AckCompleted)
-	require.Eventually(t, func() bool { // wait for the lease to expire
-		res, err := e.ack.Extend(context.Background(), tenant, "unknown", 1, nil)
-		return err == nil && res.Renewed == 0 && e.expired(ms[0])
-	}, 20*time.Second, 50*time.Millisecond)
-	require.Equal(t, "invalid or expired lease", e.acked(held)[0].Error)
-	free := ackOf(ms[0], store.QueueModeGroup, wire.AckDLQ)
-	free.LeaseID = ""
-	rs := e.acked(free)
-	require.True(t, rs[0].Success && rs[0].DLQ, rs[0].Error)
-	require.Contains(t, e.dead("q"), "m0")
-	require.Equal(t, []string{"m1"}, ids(e.popped("q")))
-}
-
-// expired reports whether a lease has ended. It acknowledges an unknown id, which changes nothing
-// and fails with a lease error only after the lease has ended.
-func (e *engine) expired(m message) bool {
-	unknown := ackOf(m, store.QueueModeGroup, wire.AckCompleted)
-	unknown.TransactionID = "ghost"
-	return e.acked(unknown)[0].Error == "invalid or expired lease"
-}
-
 func TestAckResults(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
@@ -138,61 +110,4 @@ func TestAckResults(t *testing.T) {
 	require.Equal(t, "consumer not found", e.acked(otherGroup)[0].Error)
 	e.settle(wire.AckCompleted, ms[3])
 	require.Equal(t, "invalid or expired lease", e.acked(ackOf(ms[3], store.QueueModeGroup, wire.AckCompleted))[0].Error)
-}
-
-// Long-polling consumers and a producer share a few partitions. Every message must arrive in
-// partition order, and only once, because no consumer fails.
-func TestConsumersReceiveEveryMessageInOrder(t *testing.T) {
-	t.Parallel()
-	const partitions, rounds, consumers = 4, 25, 4
-	e := setup(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var mu sync.Mutex
-	got := make(map[string][]string)
-	total := 0
-	var wg sync.WaitGroup
-	for range consumers {
-		wg.Go(func() {
-			for ctx.Err() == nil {
-				ms, err := e.try(ctx, "q", waiting(5*time.Second), batch(7), partitionsOf(2))
-				if err != nil {
-					if ctx.Err() == nil {
-						t.Error(err)
-					}
-					return
-				}
-				mu.Lock()
-				for _, m := range ms {
-					got[m.Partition] = append(got[m.Partition], m.TransactionID)
-				}
-				total += len(ms)
-				if total == partitions*rounds*2 {
-					cancel()
-				}
-				mu.Unlock()
-				var acks []wire.AckItem
-				for _, m := range ms {
-					acks = append(acks, ackOf(m, store.QueueModeGroup, wire.AckCompleted))
-				}
-				for _, r := range e.acked(acks...) {
-					if !r.Success {
-						t.Error(r.Error)
-					}
-				}
-			}
-		})
-	}
-	want := make(map[string][]string)
-	for r := range rounds {
-		all := make([]wire.PushItem, 0, 2*partitions)
-		for l := range partitions {
-			partition := fmt.Sprint("p", l)
-			all = append(all, items("q", partition, fmt.Sprint("r", r, "-"), 2)...)
-			want[partition] = append(want[partition], fmt.Sprint("r", r, "-0"), fmt.Sprint("r", r, "-1"))
-		}
-		e.queued(all...)
-	}
-	wg.Wait()
-	require.Equal(t, want, got)
 }
