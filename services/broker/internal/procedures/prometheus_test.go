@@ -106,13 +106,15 @@ func TestOldestQueuesHaveTheirOwnSeries(t *testing.T) {
 
 	b.refresh()
 	for _, how := range []string{"counted", "refreshed"} {
+		if how == "refreshed" {
+			// Rows without a partition make the index large without changing the counts.
+			b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT gen_random_uuid(), 'g', n FROM generate_series(1, 40000) AS n`)
+		}
 		m, err := b.store.PrometheusMetrics(t.Context(), 3)
 		require.NoError(t, err)
 		require.ElementsMatch(t, []reports.QueueDeadLetters{{Queue: "z", Count: 2}, {Queue: "b"}, {Queue: "other", Count: 4}}, m.DeadLetters, how)
 		m, err = b.store.PrometheusMetrics(t.Context(), 0)
 		require.NoError(t, err)
 		require.Equal(t, []reports.QueueDeadLetters{{Queue: "other", Count: 6}}, m.DeadLetters, how)
-		// Rows without a partition make the index large without changing the counts.
-		b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT gen_random_uuid(), 'g', n FROM generate_series(1, 40000) AS n`)
 	}
 }
