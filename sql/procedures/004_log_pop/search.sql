@@ -102,7 +102,8 @@ BEGIN
         p_max_partitions := CASE WHEN v_all THEN p_conflated_max ELSE p_max_partitions END;
     END IF;
 
-    -- 1. Find the partition, or the queues to sample. Only the latter writes even when there is nothing to claim.
+    -- 1. Find the partition, or the queues to sample. A search of queues writes without a claim, so it checks
+    -- for a suspension first. For a partition, the functions that write make that check.
     IF p_partition IS NULL THEN
         PERFORM queen.require_active_tenant_v1(p_tenant);
     END IF;
