@@ -258,7 +258,8 @@ BEGIN
         UPDATE queen.queues AS q
         SET tenant_id = queen.deleted_tenant_v1(), former_tenant_id = p_tenant, name = q.id::TEXT, namespace = NULL, task = NULL,
             retention_enabled = FALSE, retention_seconds = 0, completed_retention_seconds = 0, max_wait_time_seconds = 0,
-            dedup_window_seconds = 2147483647, encryption_enabled = FALSE, max_queue_size = 0, has_pauses = FALSE, has_sqs = FALSE
+            dedup_window_seconds = 2147483647, encryption_enabled = FALSE, max_queue_size = 0, has_pauses = FALSE, has_limits = FALSE,
+            has_sqs = FALSE
         WHERE q.id = v_queue;
     EXCEPTION WHEN disk_full THEN
         -- There is no room to hide the queue, so this call does all the steps (invariant deleting-needs-no-space).

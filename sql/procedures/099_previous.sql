@@ -199,7 +199,7 @@ DECLARE
     v_until TIMESTAMPTZ;
 BEGIN
     SELECT q.id, z.r_until INTO v_queue, v_until
-    FROM queen.queues AS q CROSS JOIN LATERAL queen.log_pauses_of_v1(q.id, q.has_pauses, p_group, v_now) AS z
+    FROM queen.queues AS q CROSS JOIN LATERAL queen.log_group_holds_v1(q.id, q.has_pauses OR q.has_limits, p_group, v_now) AS z
     WHERE q.tenant_id = p_tenant AND q.name = p_queue;
     r_held := v_until IS NOT NULL;
     r_pending := NOT r_held AND queen.log_has_pending_v1(p_queue, p_group, p_tenant);

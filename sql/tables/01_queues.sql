@@ -39,12 +39,14 @@ CREATE TABLE IF NOT EXISTS queen.queues (
     retry_max_delay             INTEGER NOT NULL DEFAULT 300000,
     max_deliveries              INTEGER NOT NULL DEFAULT 0,
     on_exhausted                TEXT NOT NULL DEFAULT 'dlq',
-    -- TRUE while the queue may have rows in log_pauses or log_limits. It spares the claims of other queues the lookups.
+    -- TRUE while the queue may have rows in log_pauses. It spares the claims of other queues the lookups.
     has_pauses                  BOOLEAN NOT NULL DEFAULT FALSE,
     -- Whether a broker of generation 6 to 8 had a key when it configured encryptionEnabled. Only the check before an upgrade reads it.
     encryption_active           BOOLEAN NOT NULL DEFAULT FALSE,
     -- TRUE while the queue has a row in sqs_queues. It spares the pushes of other queues the lookup.
-    has_sqs                     BOOLEAN NOT NULL DEFAULT FALSE
+    has_sqs                     BOOLEAN NOT NULL DEFAULT FALSE,
+    -- TRUE while the queue may have rows in log_limits. It spares the claims of other queues the lookups.
+    has_limits                  BOOLEAN NOT NULL DEFAULT FALSE
 ) WITH (fillfactor = 70);
 
 CREATE UNIQUE INDEX IF NOT EXISTS queues_tenant_name_uk ON queen.queues (tenant_id, name);

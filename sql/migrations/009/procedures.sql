@@ -30,6 +30,7 @@ DROP FUNCTION IF EXISTS queen.log_claim_v1(TEXT, UUID[], UUID, TEXT[], TEXT[], I
     TEXT, TEXT, BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_claim_v2(queen.queues, TEXT, UUID[], TEXT[], TEXT[], INTEGER[], BIGINT[], INTEGER[], BOOLEAN[], BOOLEAN, INTEGER,
     BOOLEAN, TEXT, TEXT, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_clear_has_pauses_v1(UUID);
 DROP FUNCTION IF EXISTS queen.log_cursor_figures_v1();
 DROP FUNCTION IF EXISTS queen.log_cursor_lag_v1(BIGINT, BIGINT, BIGINT);
 DROP FUNCTION IF EXISTS queen.log_dlq_find_v1(UUID, UUID, TEXT, UUID);
@@ -37,6 +38,7 @@ DROP FUNCTION IF EXISTS queen.log_fetch_positions_v1(UUID[], TEXT[], TEXT[], BIG
 DROP FUNCTION IF EXISTS queen.log_fetch_v1(UUID, TEXT[], TEXT[], BIGINT[], BIGINT[], INTEGER, BIGINT, BIGINT, INTEGER);
 DROP FUNCTION IF EXISTS queen.log_handover_v1(UUID[], TEXT[], BIGINT[], TEXT[], INTEGER[], TEXT[], BIGINT[], INTEGER[], BIGINT[], TIMESTAMPTZ[],
     BOOLEAN[]);
+DROP FUNCTION IF EXISTS queen.log_held_until_v1(UUID, BOOLEAN, TEXT, TEXT, queen.log_consumers);
 DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER);
 DROP FUNCTION IF EXISTS queen.log_hotlist_watch_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, INTEGER[], TEXT[]);
 DROP FUNCTION IF EXISTS queen.log_lane_figures_v1(BIGINT, BIGINT, BIGINT);
@@ -46,6 +48,7 @@ DROP FUNCTION IF EXISTS queen.log_lanes_pending_v1(UUID[], TEXT[], TEXT[], TEXT[
 DROP FUNCTION IF EXISTS queen.log_limit_cursor_wait_v1();
 DROP FUNCTION IF EXISTS queen.log_next_written_v1(UUID, BIGINT);
 DROP FUNCTION IF EXISTS queen.log_partition_conflates_v1(UUID, TEXT);
+DROP FUNCTION IF EXISTS queen.log_pauses_of_v1(UUID, BOOLEAN, TEXT, TIMESTAMPTZ);
 DROP FUNCTION IF EXISTS queen.log_pop_conflates_v1(UUID, UUID, TEXT);
 DROP FUNCTION IF EXISTS queen.log_pop_known_v1(UUID, TIMESTAMPTZ, UUID[], TIMESTAMPTZ[]);
 DROP FUNCTION IF EXISTS queen.log_pop_lanes_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN);
@@ -66,11 +69,13 @@ DROP FUNCTION IF EXISTS queen.log_purge_rows_v1(TEXT, UUID[], TIMESTAMPTZ);
 DROP FUNCTION IF EXISTS queen.log_purged_span_v1(UUID, BIGINT, BIGINT);
 DROP FUNCTION IF EXISTS queen.log_readers_v1(UUID, UUID);
 DROP FUNCTION IF EXISTS queen.log_retention_plan_v1();
+DROP FUNCTION IF EXISTS queen.log_search_scope_v1(UUID, BOOLEAN, TEXT, TIMESTAMPTZ);
 DROP FUNCTION IF EXISTS queen.log_staged_oldest_v1(SMALLINT[], INTEGER, UUID[], TEXT[], TEXT[]);
 DROP FUNCTION IF EXISTS queen.log_staged_rows_v1(SMALLINT, UUID[], TEXT[], TEXT[]);
 DROP FUNCTION IF EXISTS queen.log_subscribe_v1(UUID, UUID, TEXT, TEXT, TEXT, BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_timers_claim_v1(SMALLINT[], TIMESTAMPTZ, INTEGER, INTEGER, INTEGER);
 DROP FUNCTION IF EXISTS queen.log_timers_lanes_v1(UUID[], TEXT[], TEXT[]);
+DROP FUNCTION IF EXISTS queen.log_unheld_pending_v1(UUID, BOOLEAN, TEXT, TIMESTAMPTZ, TIMESTAMPTZ);
 DROP FUNCTION IF EXISTS queen.queue_default_columns_v1(JSONB);
 DROP FUNCTION IF EXISTS queen.queue_option_list_v1();
 DROP FUNCTION IF EXISTS queen.queue_options_with_flags_v1(JSONB);

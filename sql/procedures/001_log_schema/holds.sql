@@ -1,8 +1,8 @@
 -- The state that holds a partition back from a consumer group: a retry delay, a halt, a pause or a rate limit.
 -- Such a partition is "held".
 --
--- queues.has_pauses must be TRUE whenever the queue has a pause or a limit; a flag that stays TRUE only costs lookups.
--- Whoever inserts either or clears the flag holds the queue row FOR NO KEY UPDATE.
+-- queues.has_pauses must be TRUE whenever the queue has a pause, and has_limits whenever it has a limit. A flag that stays
+-- TRUE only costs lookups. Whoever inserts either or clears a flag holds the queue row FOR NO KEY UPDATE.
 --
 -- Locks: log_release_holds_v1 updates cursors. A deletion takes pause rows, after every other lock that the transaction waits
 -- for, and then the queue row with SKIP LOCKED. A flag that is skipped is cleared later by log_purge_pauses_v1.
@@ -24,14 +24,15 @@ $$;
 
 -- Returns the time until which a partition is held for a group: infinity if only an operator can
 -- release it, and NULL or a past time if it is not held. c is NULL for a group without a cursor.
+-- A caller that knows that there is no pause and no limit saves their lookups with p_pauses_or_limits.
 -- The body is a single expression, so that the planner inlines it.
-CREATE OR REPLACE FUNCTION queen.log_held_until_v1(
-    p_queue_id UUID, p_has_pauses BOOLEAN, p_group TEXT, p_partition TEXT, c queen.log_consumers)
+CREATE OR REPLACE FUNCTION queen.log_held_until_v2(
+    p_queue_id UUID, p_pauses_or_limits BOOLEAN, p_group TEXT, p_partition TEXT, c queen.log_consumers)
 RETURNS TIMESTAMPTZ
 LANGUAGE sql STABLE
 AS $$
     SELECT CASE WHEN c.halted_offset IS NOT NULL THEN 'infinity'
-                WHEN p_has_pauses THEN GREATEST(
+                WHEN p_pauses_or_limits THEN GREATEST(
                     c.retry_at, queen.log_paused_until_v1(p_queue_id, p_group, p_partition), queen.log_limited_until_v1(p_queue_id, p_group, c.limited_until))
                 ELSE c.retry_at END
 $$;
@@ -60,18 +61,28 @@ BEGIN
 END
 $$;
 
--- Clears has_pauses if the queue has no pause and no limit left.
-CREATE OR REPLACE FUNCTION queen.log_clear_has_pauses_v1(p_queue_id UUID)
+-- Reports whether a flag of a queue is set although it has no such row.
+CREATE OR REPLACE FUNCTION queen.log_stale_flags_v1(q queen.queues)
+RETURNS BOOLEAN
+LANGUAGE sql STABLE
+AS $$
+    SELECT q.has_pauses AND NOT EXISTS (SELECT FROM queen.log_pauses AS z WHERE z.queue_id = q.id)
+        OR q.has_limits AND NOT EXISTS (SELECT FROM queen.log_limits AS l WHERE l.queue_id = q.id)
+$$;
+
+-- Sets has_pauses and has_limits from the rows that the queue has left, if one of them is stale.
+CREATE OR REPLACE FUNCTION queen.log_refresh_flags_v1(p_queue_id UUID)
 RETURNS VOID
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-    PERFORM FROM queen.queues AS q WHERE q.id = p_queue_id AND q.has_pauses FOR NO KEY UPDATE SKIP LOCKED;
-    -- A second statement, so that it sees the pause of the lock's previous holder.
+    PERFORM FROM queen.queues AS q WHERE q.id = p_queue_id AND (q.has_pauses OR q.has_limits) FOR NO KEY UPDATE SKIP LOCKED;
+    -- A second statement, so that it sees the pause or the limit of the lock's previous holder.
     IF FOUND THEN
-        UPDATE queen.queues AS q SET has_pauses = FALSE
-        WHERE q.id = p_queue_id AND NOT EXISTS (SELECT FROM queen.log_pauses AS z WHERE z.queue_id = p_queue_id)
-          AND NOT EXISTS (SELECT FROM queen.log_limits AS l WHERE l.queue_id = p_queue_id);
+        UPDATE queen.queues AS q
+        SET has_pauses = EXISTS (SELECT FROM queen.log_pauses AS z WHERE z.queue_id = p_queue_id),
+            has_limits = EXISTS (SELECT FROM queen.log_limits AS l WHERE l.queue_id = p_queue_id)
+        WHERE q.id = p_queue_id AND queen.log_stale_flags_v1(q);
     END IF;
 END
 $$;
@@ -82,7 +93,7 @@ RETURNS VOID
 LANGUAGE sql VOLATILE
 AS $$
     DELETE FROM queen.log_pauses AS z WHERE z.queue_id = p_queue_id AND z.consumer_group = p_group;
-    SELECT queen.log_clear_has_pauses_v1(p_queue_id);
+    SELECT queen.log_refresh_flags_v1(p_queue_id);
 $$;
 
 -- Deletes up to p_limit pauses that ended more than p_grace ago, and returns their number. It waits
@@ -97,10 +108,7 @@ BEGIN
     DELETE FROM queen.log_pauses AS d WHERE d.id = ANY (ARRAY(
         SELECT z.id FROM queen.log_pauses AS z WHERE z.paused_until < now() - p_grace LIMIT p_limit FOR UPDATE SKIP LOCKED));
     GET DIAGNOSTICS v_deleted = ROW_COUNT;
-    PERFORM queen.log_clear_has_pauses_v1(q.id)
-    FROM queen.queues AS q
-    WHERE q.has_pauses AND NOT EXISTS (SELECT FROM queen.log_pauses AS z WHERE z.queue_id = q.id)
-      AND NOT EXISTS (SELECT FROM queen.log_limits AS l WHERE l.queue_id = q.id);
+    PERFORM queen.log_refresh_flags_v1(q.id) FROM queen.queues AS q WHERE (q.has_pauses OR q.has_limits) AND queen.log_stale_flags_v1(q);
     RETURN v_deleted;
 END
 $$;

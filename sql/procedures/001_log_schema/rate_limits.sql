@@ -5,6 +5,15 @@
 --
 -- Locks: only those of a SELECT.
 
+-- Reports whether a group of a queue may have a limit. The functions of generation 8 mark a limit with has_pauses, also
+-- while an upgrade replaces them. log_refresh_flags_v1 corrects that later.
+CREATE OR REPLACE FUNCTION queen.log_may_limit_v1(q queen.queues)
+RETURNS BOOLEAN
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT q.has_limits OR q.has_pauses
+$$;
+
 -- Returns the time that a number of messages takes at a rate. It is rounded up, so that the rate is never exceeded.
 CREATE OR REPLACE FUNCTION queen.rate_interval_v1(p_messages DOUBLE PRECISION, p_rate DOUBLE PRECISION)
 RETURNS INTERVAL

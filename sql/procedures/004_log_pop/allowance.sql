@@ -1,5 +1,5 @@
 -- What claims and acks do for a group with rate limits (invariant rate-limits). They call these functions only if
--- the queue has the flag has_pauses.
+-- log_may_limit_v1 is true of the queue.
 --
 -- Locks: the caller holds the cursor. The group's row of log_limits is taken with SKIP LOCKED, so it has no place in the
 -- lock order.

@@ -20,7 +20,7 @@ AS $$
         WHEN p_last_offset <= COALESCE(c.committed, -1) OR c.worker_id IS NOT NULL AND c.lease_expires_at >= p_now THEN NULL
         ELSE GREATEST(
             p_now,
-            queen.log_held_until_v1(q.id, q.has_pauses, p_group, p_name, c),
+            queen.log_held_until_v2(q.id, q.has_pauses OR q.has_limits, p_group, p_name, c),
             CASE WHEN q.delayed_processing > 0 OR q.window_buffer > 0 AND p_skip_window IS NOT TRUE THEN
                 queen.log_next_delay_start_v1(p_pid, COALESCE(c.committed, -1) + 1,
                     GREATEST(q.delayed_processing, CASE WHEN p_skip_window IS NOT TRUE THEN q.window_buffer END))

@@ -25,7 +25,7 @@ AS $$
 DECLARE
     v_scan     REFCURSOR;
     -- The queue, unless one of its options can delay messages.
-    v_ordinary UUID := CASE WHEN (q.has_pauses OR GREATEST(q.delayed_processing, q.window_buffer) > 0) IS NOT TRUE THEN q.id END;
+    v_ordinary UUID := CASE WHEN (q.has_pauses OR q.has_limits OR GREATEST(q.delayed_processing, q.window_buffer) > 0) IS NOT TRUE THEN q.id END;
 BEGIN
     OPEN v_scan NO SCROLL FOR
         SELECT u.ord, p.id, p.queue_id, p.last_offset, c.ctid, c.next, c.attempt,
@@ -257,7 +257,7 @@ BEGIN
                 r_history := queen.log_claim_history_v1(r_pid, p_group, v_action = 'alone', CASE WHEN v_conflated THEN v_first END);
             END IF;
         END IF;
-        IF p_queue.has_pauses THEN
+        IF queen.log_may_limit_v1(p_queue) THEN
             SELECT a.r_group - COALESCE((v_spent ->> p_queue.id::text)::int, 0), a.r_partition INTO v_for_group, v_allowed
             FROM queen.log_allowance_v1(p_queue.id, r_pid, p_group) AS a;
             IF v_for_group <= 0 THEN

@@ -57,7 +57,7 @@ BEGIN
     FROM (
         SELECT i AS ord, CASE WHEN (c.cursor).worker_id IS NOT NULL THEN (c.cursor).lease_expires_at END AS expires,
                queen.log_due_at_v1(p.queue, p.id, p.name, COALESCE(p.last_offset, -1), p_group, c.cursor, p_skip_window, v_now) AS due,
-               queen.log_held_until_v1((p.queue).id, (p.queue).has_pauses, p_group, p.name, c.cursor) AS held
+               queen.log_held_until_v2((p.queue).id, (p.queue).has_pauses OR (p.queue).has_limits, p_group, p.name, c.cursor) AS held
         FROM generate_series(1, p_examined) AS i
         LEFT JOIN LATERAL queen.log_candidate_v1(p_pids[i], p_queue_id, p_names[i]) AS p ON TRUE
         LEFT JOIN LATERAL (

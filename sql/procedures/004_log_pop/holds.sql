@@ -5,28 +5,28 @@
 
 -- Describes the pauses of a group in a queue at p_now, so that a scan need not look them up for each
 -- partition. r_until is the end of the pause of the whole queue or of the wait for the group's rate limit, or NULL.
--- r_some is TRUE if the group has any pause or limit, and is the scan's p_has_pauses for log_held_until_v1. The function
+-- r_some is TRUE if the group has any pause or limit, and is the scan's p_pauses_or_limits for log_held_until_v2. The function
 -- is inlined into lateral joins.
-CREATE OR REPLACE FUNCTION queen.log_pauses_of_v1(p_queue_id UUID, p_has_pauses BOOLEAN, p_group TEXT, p_now TIMESTAMPTZ)
+CREATE OR REPLACE FUNCTION queen.log_group_holds_v1(p_queue_id UUID, p_pauses_or_limits BOOLEAN, p_group TEXT, p_now TIMESTAMPTZ)
 RETURNS TABLE (r_until TIMESTAMPTZ, r_some BOOLEAN)
 LANGUAGE sql STABLE
 AS $$
-    SELECT CASE WHEN p_has_pauses THEN NULLIF(GREATEST(
+    SELECT CASE WHEN p_pauses_or_limits THEN NULLIF(GREATEST(
                queen.log_paused_until_v1(p_queue_id, p_group, NULL), queen.log_limited_until_v1(p_queue_id, p_group, NULL), p_now), p_now) END,
-           CASE WHEN p_has_pauses THEN queen.log_paused_or_limited_v1(p_queue_id, p_group) ELSE FALSE END
+           CASE WHEN p_pauses_or_limits THEN queen.log_paused_or_limited_v1(p_queue_id, p_group) ELSE FALSE END
     OFFSET 0
 $$;
 
 -- Returns what a search of one queue at p_now needs: the watermark from which it reads, the time of the
--- last empty scan, and its p_has_pauses for log_held_until_v1. There is no row while the group is held
+-- last empty scan, and its p_pauses_or_limits for log_held_until_v2. There is no row while the group is held
 -- in the whole queue. The function is inlined into lateral joins.
-CREATE OR REPLACE FUNCTION queen.log_search_scope_v1(p_queue_id UUID, p_has_pauses BOOLEAN, p_group TEXT, p_now TIMESTAMPTZ)
+CREATE OR REPLACE FUNCTION queen.log_search_scope_v2(p_queue_id UUID, p_pauses_or_limits BOOLEAN, p_group TEXT, p_now TIMESTAMPTZ)
 RETURNS TABLE (r_since TIMESTAMPTZ, r_verified TIMESTAMPTZ, r_pauses BOOLEAN)
 LANGUAGE sql STABLE
 AS $$
     SELECT GREATEST('1970-01-01T00:00:00Z', w.last_empty_scan_at, CASE WHEN p_now < w.unheld_until THEN w.unheld_from END),
            COALESCE(w.updated_at, '-infinity'), z.r_some
-    FROM queen.log_pauses_of_v1(p_queue_id, p_has_pauses, p_group, p_now) AS z
+    FROM queen.log_group_holds_v1(p_queue_id, p_pauses_or_limits, p_group, p_now) AS z
     LEFT JOIN queen.consumer_watermarks AS w ON w.queue_id = p_queue_id AND w.consumer_group = p_group
     WHERE z.r_until IS NULL
 $$;
@@ -56,7 +56,7 @@ BEGIN
         LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
         WHERE p.queue_id = ANY (p_queue_ids) AND queen.log_written_since_v1(p.last_write_at, p.written_at, p_since - interval '2 minutes')
           AND (c.partition_id IS NULL OR p.last_offset > c.committed)
-          AND (queen.log_held_until_v1(p.queue_id, v_pauses, p_group, p.name, c) > p_until) IS NOT TRUE);
+          AND (queen.log_held_until_v2(p.queue_id, v_pauses, p_group, p.name, c) > p_until) IS NOT TRUE);
 END
 $$;
 
@@ -89,7 +89,7 @@ BEGIN
         END IF;
         IF l.partition_rate IS NOT NULL THEN
             SELECT LEAST(v_next, min(c.limited_until)) INTO v_next
-            FROM queen.log_search_scope_v1(l.queue_id, TRUE, p_group, p_now) AS s
+            FROM queen.log_search_scope_v2(l.queue_id, TRUE, p_group, p_now) AS s
             JOIN queen.log_partitions AS p
               ON p.queue_id = l.queue_id AND queen.log_written_since_v1(p.last_write_at, p.written_at, s.r_since - interval '2 minutes')
             JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group

@@ -28,7 +28,7 @@ DECLARE
     v_from   TIMESTAMPTZ;
 BEGIN
     SELECT q.id, z.r_some INTO v_queue, v_pauses
-    FROM queen.queues AS q CROSS JOIN LATERAL queen.log_pauses_of_v1(q.id, q.has_pauses, p_group, v_now) AS z
+    FROM queen.queues AS q CROSS JOIN LATERAL queen.log_group_holds_v1(q.id, q.has_pauses OR q.has_limits, p_group, v_now) AS z
     WHERE q.tenant_id = p_tenant AND q.name = p_queue AND (z.r_until > v_limit) IS NOT TRUE;
     IF NOT FOUND THEN
         RETURN;
@@ -37,12 +37,12 @@ BEGIN
     RETURN QUERY
     SELECT x.id, x.name, queen.log_wait_us_v1(x.held_until, v_now)
     FROM (
-        SELECT p.id, p.name, queen.log_held_until_v1(v_queue, v_pauses, p_group, p.name, c) AS held_until
+        SELECT p.id, p.name, queen.log_held_until_v2(v_queue, v_pauses, p_group, p.name, c) AS held_until
         FROM queen.log_partitions AS p
         LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
         WHERE p.queue_id = v_queue AND p.id > p_after_id AND p.last_offset > COALESCE(c.committed, -1)
           AND (c.partition_id IS NOT NULL OR queen.log_worth_contact_v1(p.id, p.log_start, p.last_offset, p.last_write_at, v_from))
-          AND (queen.log_held_until_v1(v_queue, v_pauses, p_group, p.name, c) > v_limit) IS NOT TRUE
+          AND (queen.log_held_until_v2(v_queue, v_pauses, p_group, p.name, c) > v_limit) IS NOT TRUE
         ORDER BY p.id
         LIMIT GREATEST(p_limit, 1)) AS x;
 END
@@ -101,10 +101,10 @@ BEGIN
             GROUP BY e.queue_id, e.pid) AS l
         GROUP BY l.queue_id) AS written
     CROSS JOIN LATERAL unnest(array_positions(v_queues, written.queue_id)) AS r (ord)
-    CROSS JOIN LATERAL (SELECT k.id, k.has_pauses FROM queen.queues AS k WHERE k.id = written.queue_id OFFSET 0) AS q
-    CROSS JOIN LATERAL queen.log_pauses_of_v1(q.id, q.has_pauses, p_groups[r.ord], v_now) AS z
+    CROSS JOIN LATERAL (SELECT k.id, k.has_pauses, k.has_limits FROM queen.queues AS k WHERE k.id = written.queue_id OFFSET 0) AS q
+    CROSS JOIN LATERAL queen.log_group_holds_v1(q.id, q.has_pauses OR q.has_limits, p_groups[r.ord], v_now) AS z
     CROSS JOIN LATERAL (
-        SELECT p.id, p.name, queen.log_held_until_v1(q.id, z.r_some, p_groups[r.ord], p.name, c) AS held_until
+        SELECT p.id, p.name, queen.log_held_until_v2(q.id, z.r_some, p_groups[r.ord], p.name, c) AS held_until
         FROM (
             SELECT u.pid FROM (SELECT unnest(written.pids), unnest(written.offsets)) AS u (pid, last_offset)
             WHERE u.last_offset > COALESCE((
@@ -113,7 +113,7 @@ BEGIN
         CROSS JOIN LATERAL (SELECT k.id, k.name FROM queen.log_partitions AS k WHERE k.id = pending.pid OFFSET 0) AS p
         LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_groups[r.ord]) AS c ON TRUE
         WHERE (z.r_until > v_limit) IS NOT TRUE
-          AND (queen.log_held_until_v1(q.id, z.r_some, p_groups[r.ord], p.name, c) > v_limit) IS NOT TRUE
+          AND (queen.log_held_until_v2(q.id, z.r_some, p_groups[r.ord], p.name, c) > v_limit) IS NOT TRUE
         LIMIT GREATEST(p_limit, 1)) AS x
     ORDER BY r.ord;
 END
@@ -158,8 +158,8 @@ BEGIN
         SELECT (u.ord - 1)::integer AS list_no, u.tenant, u.queue_id, u.consumer_group, q.delayed_processing, q.window_buffer, z.r_until, z.r_some
         FROM unnest(p_tenants, v_queues, p_groups) WITH ORDINALITY AS u (tenant, queue_id, consumer_group, ord)
         LEFT JOIN LATERAL (
-            SELECT x.delayed_processing, x.window_buffer, x.has_pauses FROM queen.queues AS x WHERE x.id = u.queue_id OFFSET 0) AS q ON TRUE
-        CROSS JOIN LATERAL queen.log_pauses_of_v1(u.queue_id, q.has_pauses, u.consumer_group, v_now) AS z
+            SELECT x.delayed_processing, x.window_buffer, x.has_pauses, x.has_limits FROM queen.queues AS x WHERE x.id = u.queue_id OFFSET 0) AS q ON TRUE
+        CROSS JOIN LATERAL queen.log_group_holds_v1(u.queue_id, q.has_pauses OR q.has_limits, u.consumer_group, v_now) AS z
     ), waits AS MATERIALIZED (
         -- The index has no queue, so it is read once for all queues of a group.
         SELECT g.name AS consumer_group, p.queue_id, p.name,
@@ -180,7 +180,7 @@ BEGIN
         FROM (
             SELECT * FROM queen.log_hotlist_recent_v2(p_tenants, p_queues, p_groups, p_seconds, p_limit, p_ahead, p_known_pids, p_known_offsets)
             UNION
-            SELECT r.list_no, p.id, p.name, queen.log_held_until_v1(r.queue_id, r.r_some, r.consumer_group, p.name, c)
+            SELECT r.list_no, p.id, p.name, queen.log_held_until_v2(r.queue_id, r.r_some, r.consumer_group, p.name, c)
             FROM named AS d
             JOIN lists AS r USING (list_no)
             CROSS JOIN LATERAL queen.log_partition_named_v1(r.queue_id, d.name) AS p

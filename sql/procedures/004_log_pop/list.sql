@@ -91,10 +91,10 @@ BEGIN
         RETURN NEXT;
     END LOOP;
 
-    IF r_pid IS NULL OR v_found.conflation IS NOT FALSE OR (v_found.queue).has_pauses THEN
+    IF r_pid IS NULL OR v_found.conflation IS NOT FALSE OR queen.log_may_limit_v1(v_found.queue) THEN
         r_report := queen.log_pop_report_v1((v_found.queue).id, p_group, p_partitions, p_skip_window, v_found.conflation IS NULL, v_conflated,
             CASE WHEN r_pid IS NULL THEN r_ord END, v_served, v_given_up);
-        IF (v_found.queue).has_pauses THEN
+        IF queen.log_may_limit_v1(v_found.queue) THEN
             r_report := r_report || queen.log_limit_report_v1((v_found.queue).id, p_group);
         END IF;
         RETURN QUERY SELECT 0, NULL::UUID, 0::BIGINT, 0, 0::BIGINT, 0, 0, 0, now(), NULL::BYTEA, r_report;

@@ -11,8 +11,8 @@
 -- Lists the partitions that have offsets beyond the group's cursor, were written since the watermark
 -- p_since and are not held at p_now. r_pending leaves out what retention has deleted. The function is
 -- inlined.
-CREATE OR REPLACE FUNCTION queen.log_unheld_pending_v1(
-    p_queue_id UUID, p_has_pauses BOOLEAN, p_group TEXT, p_since TIMESTAMPTZ, p_now TIMESTAMPTZ)
+CREATE OR REPLACE FUNCTION queen.log_unheld_pending_v2(
+    p_queue_id UUID, p_pauses_or_limits BOOLEAN, p_group TEXT, p_since TIMESTAMPTZ, p_now TIMESTAMPTZ)
 RETURNS TABLE (r_pending BIGINT, r_leased_until TIMESTAMPTZ)
 LANGUAGE sql STABLE
 AS $$
@@ -21,7 +21,7 @@ AS $$
     LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
     WHERE p.queue_id = p_queue_id AND queen.log_written_since_v1(p.last_write_at, p.written_at, p_since - interval '2 minutes')
       AND p.last_offset > COALESCE(c.committed, -1)
-      AND (queen.log_held_until_v1(p_queue_id, p_has_pauses, p_group, p.name, c) > p_now) IS NOT TRUE
+      AND (queen.log_held_until_v2(p_queue_id, p_pauses_or_limits, p_group, p.name, c) > p_now) IS NOT TRUE
 $$;
 
 CREATE OR REPLACE FUNCTION queen.log_has_pending_v1(
@@ -34,9 +34,9 @@ DECLARE
     v_now TIMESTAMPTZ := statement_timestamp();
     s     RECORD;
 BEGIN
-    SELECT q.id, x.* INTO s FROM queen.queues AS q CROSS JOIN LATERAL queen.log_search_scope_v1(q.id, q.has_pauses, p_group, v_now) AS x
+    SELECT q.id, x.* INTO s FROM queen.queues AS q CROSS JOIN LATERAL queen.log_search_scope_v2(q.id, q.has_pauses OR q.has_limits, p_group, v_now) AS x
     WHERE q.tenant_id = p_tenant AND q.name = p_queue;
-    RETURN EXISTS (SELECT FROM queen.log_unheld_pending_v1(s.id, s.r_pauses, p_group, s.r_since, v_now));
+    RETURN EXISTS (SELECT FROM queen.log_unheld_pending_v2(s.id, s.r_pauses, p_group, s.r_since, v_now));
 END
 $$;
 
@@ -54,12 +54,12 @@ DECLARE
     v_now TIMESTAMPTZ := clock_timestamp();
     s     RECORD;
 BEGIN
-    SELECT q.id, x.* INTO s FROM queen.queues AS q CROSS JOIN LATERAL queen.log_search_scope_v1(q.id, q.has_pauses, p_group, v_now) AS x
+    SELECT q.id, x.* INTO s FROM queen.queues AS q CROSS JOIN LATERAL queen.log_search_scope_v2(q.id, q.has_pauses OR q.has_limits, p_group, v_now) AS x
     WHERE q.tenant_id = p_tenant AND q.name = p_queue;
     RETURN (
         SELECT LEAST(COALESCE(sum(x.r_pending), 0), p_limit)
         FROM (
-            SELECT p.r_pending FROM queen.log_unheld_pending_v1(s.id, s.r_pauses, p_group, s.r_since, v_now) AS p
+            SELECT p.r_pending FROM queen.log_unheld_pending_v2(s.id, s.r_pauses, p_group, s.r_since, v_now) AS p
             WHERE p.r_pending > 0 AND (p.r_leased_until >= v_now) IS NOT TRUE
             ORDER BY p.r_pending DESC
             LIMIT NULLIF(GREATEST(p_max_partitions, 0), 0)
@@ -78,7 +78,7 @@ AS $$
 BEGIN
     RETURN COALESCE((
         SELECT c.partition_id IS NULL OR p.last_offset > GREATEST(c.committed, p.log_start - 1)
-               AND (queen.log_held_until_v1(q.id, q.has_pauses, p_group, p.name, c) > statement_timestamp()) IS NOT TRUE
+               AND (queen.log_held_until_v2(q.id, q.has_pauses OR q.has_limits, p_group, p.name, c) > statement_timestamp()) IS NOT TRUE
         FROM queen.queues AS q
         JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.name = p_partition
         LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
@@ -104,7 +104,7 @@ BEGIN
     SELECT x.ord::int, (x.held_until > v_now) IS NOT TRUE, (x.held_until > v_now) IS TRUE, queen.log_wait_us_v1(x.held_until, v_now)
     FROM (
         SELECT u.ord, c.partition_id IS NULL OR p.last_offset > GREATEST(c.committed, p.log_start - 1) AS pending,
-               CASE WHEN c.partition_id IS NOT NULL THEN queen.log_held_until_v1(q.id, q.has_pauses, u.grp, u.name, c) END AS held_until
+               CASE WHEN c.partition_id IS NOT NULL THEN queen.log_held_until_v2(q.id, q.has_pauses OR q.has_limits, u.grp, u.name, c) END AS held_until
         FROM unnest(p_tenants, p_queues, p_partitions, p_groups) WITH ORDINALITY AS u (tenant, queue, name, grp, ord)
         JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
         CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p
@@ -129,10 +129,10 @@ BEGIN
            AND NOT queen.log_discovery_known_v1(p_tenant, p_group, COALESCE(p_namespace, ''), COALESCE(p_task, ''))
         OR EXISTS (
             SELECT 1 FROM queen.queues AS q
-            LEFT JOIN LATERAL queen.log_search_scope_v1(q.id, q.has_pauses, p_group, v_now) AS s ON TRUE
+            LEFT JOIN LATERAL queen.log_search_scope_v2(q.id, q.has_pauses OR q.has_limits, p_group, v_now) AS s ON TRUE
             WHERE q.tenant_id = p_tenant AND (COALESCE(p_namespace, '') IN ('', q.namespace)) AND (COALESCE(p_task, '') IN ('', q.task))
               AND (p_group <> '__QUEUE_MODE__' AND NOT queen.log_group_known_v1(p_tenant, q.id, p_group)
-                   OR EXISTS (SELECT FROM queen.log_unheld_pending_v1(q.id, s.r_pauses, p_group, s.r_since, v_now) AS p WHERE p.r_pending > 0)));
+                   OR EXISTS (SELECT FROM queen.log_unheld_pending_v2(q.id, s.r_pauses, p_group, s.r_since, v_now) AS p WHERE p.r_pending > 0)));
 END
 $$;
 

@@ -62,7 +62,7 @@ BEGIN
         CROSS JOIN LATERAL (
             SELECT k.id, k.lease_time FROM queen.queues AS k
             WHERE k.tenant_id = p_tenants[r.n] AND k.name = p_queues[r.n] AND (GREATEST(k.delayed_processing, k.window_buffer) > 0) IS NOT TRUE
-              AND (NOT k.has_pauses OR NOT queen.log_paused_or_limited_v1(k.id, p_groups[r.n]))
+              AND (NOT (k.has_pauses OR k.has_limits) OR NOT queen.log_paused_or_limited_v1(k.id, p_groups[r.n]))
               AND (SELECT NOT m.conflation FROM queen.consumer_groups_metadata AS m
                    WHERE m.tenant_id = k.tenant_id AND m.consumer_group = p_groups[r.n] AND m.queue_id = k.id AND m.partition_name = '')
               AND (SELECT TRUE FROM queen.suspended_tenants AS s WHERE s.tenant_id = k.tenant_id) IS NULL

@@ -218,7 +218,7 @@ BEGIN
     IF v_action IN ('count_retry', 'release') THEN
         v_delay := CASE WHEN v_signal = 'failed' THEN queen.log_failure_delay_v1(v_queue, p_group, v_retries, p_delays[v_head]) ELSE p_delays[v_head] END;
     END IF;
-    IF v_queue.has_pauses AND v_end THEN
+    IF queen.log_may_limit_v1(v_queue) AND v_end THEN
         -- A retry without a delay hands its own message back too, but every message with an error was begun.
         c.limited_until := queen.log_refund_worker_v1(c, GREATEST(
             v_signal_off - (v_signal = 'retry' AND p_delays[v_head] IS NULL)::INT,

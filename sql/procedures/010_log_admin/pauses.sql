@@ -94,7 +94,7 @@ BEGIN
         RETURN jsonb_build_object('success', FALSE, 'error', 'Partition not found');
     END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
-    PERFORM queen.log_clear_has_pauses_v1(v_queue);
+    PERFORM queen.log_refresh_flags_v1(v_queue);
     v_paused := EXISTS (SELECT FROM queen.log_group_pause_v1(v_queue, p_group));
     RETURN queen.log_hold_response_v1(p_group, p_queue, p_partition, CASE
                WHEN v_paused THEN 'the whole group is paused in this queue, so the partition is not delivered until the group is resumed'
@@ -198,7 +198,7 @@ BEGIN
                        WHERE z.queue_id = v_queue AND z.consumer_group = p_group AND z.paused_until > now()));
     END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
-    PERFORM queen.log_clear_has_pauses_v1(v_queue);
+    PERFORM queen.log_refresh_flags_v1(v_queue);
 END
 $$;
 
@@ -233,9 +233,9 @@ BEGIN
     IF COALESCE(p_rate, p_partition_rate) IS NULL THEN
         DELETE FROM queen.log_limits AS l WHERE l.queue_id = v_queue AND l.consumer_group = p_group;
         v_changed := FOUND;
-        PERFORM queen.log_clear_has_pauses_v1(v_queue);
+        PERFORM queen.log_refresh_flags_v1(v_queue);
     ELSE
-        UPDATE queen.queues AS q SET has_pauses = TRUE WHERE q.id = v_queue AND NOT q.has_pauses;
+        UPDATE queen.queues AS q SET has_limits = TRUE WHERE q.id = v_queue AND NOT q.has_limits;
         INSERT INTO queen.log_limits AS l (queue_id, consumer_group, rate, burst, partition_rate, partition_burst)
         VALUES (v_queue, p_group, p_rate, p_burst, p_partition_rate, p_partition_burst)
         ON CONFLICT (queue_id, consumer_group) DO UPDATE

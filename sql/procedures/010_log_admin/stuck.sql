@@ -140,7 +140,7 @@ BEGIN
                'since', queen.iso_ms_v1(CASE n.r_state WHEN 'paused' THEN least(z.paused_at, v_pause.paused_at)
                                                        WHEN 'expiring' THEN (c.cur).first_expiry_at ELSE (c.cur).failed_at END),
                'until', CASE WHEN n.r_state <> 'expiring' THEN
-                   queen.iso_ms_v1(NULLIF(queen.log_held_until_v1(v_queue.id, v_queue.has_pauses, p_group, n.r_name, c.cur), 'infinity')) END
+                   queen.iso_ms_v1(NULLIF(queen.log_held_until_v2(v_queue.id, v_queue.has_pauses OR v_queue.has_limits, p_group, n.r_name, c.cur), 'infinity')) END
            ) || queen.sealed_error_members_v1(CASE WHEN n.r_state <> 'expiring' AND h.failed THEN (c.cur).sealed_error END)
            ORDER BY n.r_name), array_agg(n.r_name ORDER BY n.r_name)
     INTO v_rows, v_names

@@ -326,7 +326,7 @@ BEGIN
             WHERE p_group IS NULL
             UNION ALL
             SELECT k.committed, CASE WHEN k.lease_expires_at > now() THEN greatest(k.batch_end - k.committed, 0) END,
-                   queen.log_held_until_v1(v_queue, FALSE, p_group, NULL, k)
+                   queen.log_held_until_v2(v_queue, FALSE, p_group, NULL, k)
             FROM queen.log_consumers AS k
             WHERE k.partition_id = p.id AND k.consumer_group = p_group
         ) AS c ON TRUE

@@ -71,7 +71,7 @@ BEGIN
     c.consumer_group := p_group;
     v_head := queen.log_skip_offset_v1(q, p, c, v_conflates);
     v_since := CASE WHEN p_next <= p.last_offset THEN queen.log_oldest_pending_at_v1(p_pid, p_next) END;
-    v_until := queen.log_held_until_v1(q.id, q.has_pauses, p_group, p.name, c);
+    v_until := queen.log_held_until_v2(q.id, q.has_pauses OR q.has_limits, p_group, p.name, c);
     v_retries := queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts) ->> v_head::TEXT;
     v_leased := c.lease_expires_at > now();
     v_failed := num_nonnulls(c.halted_offset, c.retry_at) > 0;
