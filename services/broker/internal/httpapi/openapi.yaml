@@ -8326,6 +8326,7 @@ components:
         partition: {type: [string, "null"]}
         offset: {type: [integer, "null"], format: int64}
         attempt: {type: [integer, "null"]}
+        ack: {type: boolean, const: true, description: Present if the broker could not store an ack.}
     WebhookResponse:
       type: string
       description: |

@@ -3,7 +3,6 @@ package findings
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/queenmq/queen/services/internal/store"
@@ -22,6 +21,7 @@ type webhook struct {
 		At     time.Time
 		Error  string
 		Status int
+		Ack    bool
 	}
 }
 
@@ -82,7 +82,7 @@ func (c *checker) webhooks(ctx context.Context) error {
 				Problem: w.title() + " has no broker, so it sends nothing.",
 				Advice:  "Check that the brokers have QUEEN_WEBHOOK_ALLOW and are ready.",
 			})
-		case w.State == "failing" && strings.HasPrefix(w.LastError.Error, "cannot ack") && pending[groupKey{w.Queue, w.Group}]:
+		case w.State == "failing" && w.LastError.Ack && pending[groupKey{w.Queue, w.Group}]:
 			c.add(Finding{
 				Kind: "failing", Severity: Error, Queue: w.Queue, Group: w.Group,
 				Problem: w.title() + " cannot store its acks, so it sends nothing until it can.",

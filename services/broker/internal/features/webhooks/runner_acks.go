@@ -23,9 +23,6 @@ const (
 	ackRetryPause  = 500 * time.Millisecond
 )
 
-// ackError begins the error of a failed ack. The findings recognize it.
-const ackError = "cannot ack: "
-
 // handBack ends a lease without using a retry.
 var handBack = wire.AckItem{Status: wire.AckRetry}
 
@@ -126,7 +123,7 @@ func (r *runner) acked(ctx context.Context, again []wire.AckItem, failure string
 	}
 	// The repetitions of one ack must not displace the other recent errors.
 	if failure != "" && (!fails || !repeats) {
-		r.reportError(ctx, errorEntry{Error: ackError + failure})
+		r.reportError(ctx, errorEntry{Error: "cannot ack: " + failure, Ack: true})
 	}
 }
 

@@ -34,6 +34,8 @@ type errorEntry struct {
 	Partition *string   `json:"partition"`
 	Offset    *int64    `json:"offset"`
 	Attempt   *int      `json:"attempt"`
+	// Ack is set if an ack has failed.
+	Ack bool `json:"ack,omitempty"`
 	// Response is shown only to admins (webhook_views_v1).
 	Response string `json:"response,omitempty"`
 	// SealedResponse replaces Response in the report of a broker with a key, because a response can quote its message.

@@ -6079,6 +6079,11 @@ export interface components {
             /** Format: int64 */
             offset: number | null;
             attempt: number | null;
+            /**
+             * @description Present if the broker could not store an ack.
+             * @constant
+             */
+            ack?: true;
         };
         /**
          * @description The first 512 bytes of a failed request's response, with U+FFFD for whatever is not text. Present only for
