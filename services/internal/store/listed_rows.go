@@ -25,16 +25,17 @@ func OpenRows(keys *envelope.Keyring, doc json.RawMessage, list string) (json.Ra
 	if err := errors.Join(json.Unmarshal(doc, &page), json.Unmarshal(page[list], &rows)); err != nil {
 		return nil, fmt.Errorf("list %s: %w: %w", list, sqlcall.ErrUnreadable, err)
 	}
-	delete(page, list)
-	// The payloads are appended as they are, because encoding/json rejects deeply nested ones.
-	out := fmt.Appendf(nil, `{"%s":[`, list)
 	for _, row := range rows {
 		openRow(keys, row)
 		listing.ErrorMessage.Open(keys, row)
-		out = append(closeObject(appendMembers(append(out, '{'), row)), ',')
 	}
-	out = append(bytes.TrimSuffix(out, []byte(",")), "],"...)
-	return closeObject(appendMembers(out, page)), nil
+	delete(page, list)
+	opened := map[string]any{list: rows}
+	for name, value := range page {
+		opened[name] = value
+	}
+	// Both an envelope and the wrapped form are longer than their payload.
+	return wire.MarshalLarge(opened, len(doc))
 }
 
 func openRow(keys *envelope.Keyring, row map[string]json.RawMessage) {
@@ -51,16 +52,6 @@ func openRow(keys *envelope.Keyring, row map[string]json.RawMessage) {
 		}
 	}
 }
-
-// appendMembers appends each member and a comma. The names need no escaping.
-func appendMembers(dst []byte, members map[string]json.RawMessage) []byte {
-	for name, value := range members {
-		dst = append(append(fmt.Appendf(dst, `"%s":`, name), value...), ',')
-	}
-	return dst
-}
-
-func closeObject(dst []byte) []byte { return append(bytes.TrimSuffix(dst, []byte(",")), '}') }
 
 const (
 	// expandedBytes is the size above which a dead letter may be one that queen.page_row_v1 does not list.

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"encoding/json"
 	"log/slog"
 	"net/http"
 	"strconv"
@@ -35,7 +34,7 @@ func (c *Exchange) RespondAs(status int, contentType string, body []byte) error 
 
 // RespondValue is like Respond, but encodes a value.
 func (c *Exchange) RespondValue(status int, value any) error {
-	body, err := json.Marshal(value)
+	body, err := wire.Marshal(value)
 	if err != nil {
 		return err
 	}
@@ -62,15 +61,6 @@ func (c *Exchange) Result(body []byte, err error) error {
 		return err
 	}
 	return c.Respond(http.StatusOK, body)
-}
-
-// Extended returns the JSON object doc with the members of more appended.
-func Extended(doc json.RawMessage, more any) json.RawMessage {
-	members, err := json.Marshal(more)
-	if err != nil || len(members) < 2 { // strings and booleans always encode
-		return doc
-	}
-	return append(append(doc[:len(doc)-1:len(doc)-1], ','), members[1:]...)
 }
 
 // Procedure runs a read-only call in a management slot, and sends its result to the client unchanged.

@@ -10,10 +10,13 @@ import (
 
 // ReadDefaults reads an object of options as the defaults of new queues.
 func ReadDefaults(options []byte) (json.RawMessage, wire.Warnings, error) {
-	// Anything but one object could add members to the request below.
 	if !json.Valid(options) || bytes.TrimSpace(options)[0] != '{' {
 		return nil, nil, errors.New(`a JSON object of queue options is needed, such as {"maxDeliveries":5}`)
 	}
-	req, warnings, err := wire.ReadConfigure(append(append([]byte(`{"queue":"","options":`), options...), '}'))
+	body, err := wire.Marshal(map[string]any{wire.KindQueue: "", "options": json.RawMessage(options)})
+	if err != nil {
+		return nil, nil, err
+	}
+	req, warnings, err := wire.ReadConfigure(body)
 	return req.Options, warnings, err
 }

@@ -75,10 +75,16 @@ func (a *Routes) configure(c *httpapi.Exchange) error {
 		return err
 	}
 	doc, warnings, err := a.Admin.Configure(c.Ctx(), c.Call, req)
-	if len(warnings) > 0 {
-		doc = httpapi.Extended(doc, map[string]any{"warnings": warnings})
+	if err != nil {
+		return err
 	}
-	return c.Result(doc, err)
+	return c.RespondValue(http.StatusOK, configured{wire.MembersOf(doc), warnings})
+}
+
+// configured is the response to a change of options.
+type configured struct {
+	wire.Members
+	Warnings []wire.OptionWarning `json:"warnings,omitempty"`
 }
 
 // deleteQueue handles DELETE /api/v1/resources/queues/:queue.

@@ -33,10 +33,8 @@ func (a *Routes) putDefaults(c *httpapi.Exchange) error {
 	var stored struct{ Effective json.RawMessage }
 	_ = json.Unmarshal(doc, &stored) // it does not come from the client
 	queue, _ := json.Marshal(map[string]any{"options": stored.Effective})
-	if warnings := (wire.ConfigureRequest{Options: options}).Ineffective(queue); len(warnings) > 0 {
-		doc = httpapi.Extended(doc, map[string]any{"warnings": warnings})
-	}
-	return c.Result(doc, nil)
+	warnings := wire.ConfigureRequest{Options: options}.Ineffective(queue)
+	return c.RespondValue(http.StatusOK, configured{wire.MembersOf(doc), warnings})
 }
 
 // defaultsNames lets a client send back what it has read.

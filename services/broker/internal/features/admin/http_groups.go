@@ -113,9 +113,10 @@ func (a *Routes) deleteGroupOfQueue(c *httpapi.Exchange, p *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	return c.Respond(http.StatusOK, httpapi.Extended(doc, struct {
+	return c.RespondValue(http.StatusOK, struct {
+		wire.Members
 		Queue string `json:"queueName"`
-	}{queue}))
+	}{wire.MembersOf(doc), queue})
 }
 
 // groupPage handles GET /api/v1/resources/consumer-groups.
@@ -220,7 +221,7 @@ func (a *Routes) seekQueue(c *httpapi.Exchange, at Scope) error {
 		return err
 	}
 	changed, err := a.Admin.SeekQueue(c.Ctx(), c.Call, at.Queue, at.Group, seek)
-	return c.Result(changedBody(changed), err)
+	return respondChanged(c, changed, err)
 }
 
 // seekPartition handles POST .../partitions/:partition/seek.
@@ -231,7 +232,7 @@ func (a *Routes) seekPartition(c *httpapi.Exchange, at Scope) error {
 	}
 	seek.ToEnd = seek.ToEnd || seek.Empty // Go clients send an empty body to mean the end
 	changed, err := a.Admin.SeekPartition(c.Ctx(), c.Call, at, seek)
-	return c.Result(changedBody(changed), err)
+	return respondChanged(c, changed, err)
 }
 
 // previewSeek handles POST .../seek-preview, of a queue and of a partition.
@@ -251,7 +252,7 @@ func (a *Routes) pause(c *httpapi.Exchange, at Scope) error {
 		return err
 	}
 	changed, err := a.Admin.Pause(c.Ctx(), c.Call, at, until)
-	return c.Result(pauseBody(c, changed), err)
+	return respondPaused(c, changed, err)
 }
 
 // resume handles POST .../resume, of a group and of a partition.
@@ -261,7 +262,7 @@ func (a *Routes) resume(c *httpapi.Exchange, at Scope) error {
 		return err
 	}
 	changed, err := a.Admin.Resume(c.Ctx(), c.Call, at, waiting)
-	return c.Result(pauseBody(c, changed), err)
+	return respondPaused(c, changed, err)
 }
 
 var resumeNames = wire.NewNames("waiting").Strict()
@@ -271,26 +272,27 @@ func readResume(body []byte) (waiting bool, err error) {
 	return f.Bool("waiting", false), f.Err()
 }
 
-func changedBody(changed Changed) json.RawMessage {
-	if !changed.Late {
-		return changed.Result
+func respondChanged(c *httpapi.Exchange, changed Changed, err error) error {
+	if err != nil || !changed.Late {
+		return c.Result(changed.Result, err)
 	}
-	return httpapi.Extended(changed.Result, struct {
+	return c.RespondValue(http.StatusOK, struct {
+		wire.Members
 		Repaired bool   `json:"hotlistRepaired"`
 		Warning  string `json:"warning"`
-	}{false, lateWarning})
+	}{wire.MembersOf(changed.Result), false, lateWarning})
 }
 
-// pauseBody is like changedBody for a pause or a resume, whose result may already have its one warning.
-func pauseBody(c *httpapi.Exchange, changed Changed) json.RawMessage {
+// respondPaused is like respondChanged for a pause or a resume, whose result may already have its one warning.
+func respondPaused(c *httpapi.Exchange, changed Changed, err error) error {
 	var result struct {
 		Warning string `json:"warning"`
 	}
-	if json.Unmarshal(changed.Result, &result) != nil || result.Warning == "" {
-		return changedBody(changed)
+	if err != nil || json.Unmarshal(changed.Result, &result) != nil || result.Warning == "" {
+		return respondChanged(c, changed, err)
 	}
 	c.Warn(wire.Warnings{result.Warning})
-	return changed.Result
+	return c.Respond(http.StatusOK, changed.Result)
 }
 
 // skip handles POST .../partitions/:partition/skip.

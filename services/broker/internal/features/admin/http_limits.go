@@ -30,11 +30,11 @@ func (a *Routes) putLimits(c *httpapi.Exchange, at Scope) error {
 		return err
 	}
 	changed, err := a.Admin.SetLimits(c.Ctx(), c.Call, at, limits)
-	return c.Result(changedBody(changed), err)
+	return respondChanged(c, changed, err)
 }
 
 // deleteLimits handles DELETE of that path.
 func (a *Routes) deleteLimits(c *httpapi.Exchange, at Scope) error {
 	changed, err := a.Admin.SetLimits(c.Ctx(), c.Call, at, Limits{})
-	return c.Result(changedBody(changed), err)
+	return respondChanged(c, changed, err)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // millis is the time format of the management routes.
@@ -26,6 +26,25 @@ type found struct {
 	at     time.Time
 	frame  segment.Frame
 }
+
+// messageDetail is one message with its whole payload.
+type messageDetail struct {
+	wire.Members                  // its state
+	ID            uuid.UUID       `json:"id"`
+	TransactionID string          `json:"transactionId"`
+	TraceID       *uuid.UUID      `json:"traceId"`
+	ProducerSub   *string         `json:"producerSub"`
+	CreatedAt     string          `json:"createdAt"`
+	IsEncrypted   bool            `json:"isEncrypted"`
+	Skipped       json.RawMessage `json:"skipped,omitempty"`
+	Headers       json.RawMessage `json:"headers,omitempty"`
+	ReplayOf      *wire.Original  `json:"replayOf,omitempty"`
+	Data          json.RawMessage `json:"data"`
+	Payload       json.RawMessage `json:"payload"`
+}
+
+// otherFieldsBytes is about what the names, ids and times of a message take in a response.
+const otherFieldsBytes = 1 << 10
 
 // Message returns the newest message in a partition with the given transaction id, including its
 // whole payload. The error is ErrNotFound, ErrDecode, envelope.ErrUnknownKey or a database error.
@@ -52,32 +71,18 @@ func (s *Service) detail(ctx context.Context, tenant, partition uuid.UUID, m *fo
 	if state == nil { // deleted meanwhile
 		return nil, ErrNotFound
 	}
-	doc := make(map[string]any)
-	if err := json.Unmarshal(state, &doc); err != nil {
-		return nil, fmt.Errorf("read the state of a message: %w", err)
-	}
-	for key, value := range map[string]any{
-		"id": m.frame.MessageID, "transactionId": m.frame.TransactionID, "traceId": traceOf(&m.frame),
-		"producerSub": orNil(m.frame.ProducerSub), "createdAt": m.at.UTC().Format(millis),
-		"isEncrypted": m.frame.Encrypted,
-	} {
-		doc[key] = value
-	}
 	skipped, err := s.Store.MessagesSkipped(ctx, []uuid.UUID{partition}, []int64{m.offset}, skippedGroups)
 	if err != nil {
 		return nil, err
 	}
-	if skipped[0] != nil {
-		doc["skipped"] = skipped[0]
+	payload := shown(m.frame.Payload)
+	doc := messageDetail{
+		Members: wire.MembersOf(state), ID: m.frame.MessageID, TransactionID: m.frame.TransactionID, TraceID: traceOf(&m.frame),
+		ProducerSub: orNil(m.frame.ProducerSub), CreatedAt: m.at.UTC().Format(millis), IsEncrypted: m.frame.Encrypted,
+		Skipped: skipped[0], Data: payload, Payload: payload,
 	}
-	original, headers := settle.SplitOriginal(m.frame.TransactionID, m.frame.Headers)
-	if headers != nil {
-		doc["headers"] = json.RawMessage(headers)
-	}
-	if original != nil {
-		doc["replayOf"] = original
-	}
-	return encodeWithPayload(doc, shown(m.frame.Payload))
+	doc.ReplayOf, doc.Headers = settle.SplitOriginal(m.frame.TransactionID, m.frame.Headers)
+	return wire.MarshalLarge(&doc, otherFieldsBytes+len(state)+len(doc.Skipped)+len(doc.Headers)+2*len(payload))
 }
 
 // find reads a message at the offset recorded in the sidecar. If the sidecar has been purged, it
@@ -161,9 +166,12 @@ func (s *Service) unreadable(ctx context.Context, partition uuid.UUID, offset in
 // skippedGroups is how many of the groups that skipped a message are named.
 const skippedGroups = 50
 
-// render is encodePage after the messages have been marked with the groups that skipped them.
+// render encodes a page after its messages have been marked with the groups that skipped them.
 func (s *Service) render(ctx context.Context, page any, member *[]message) ([]byte, error) {
-	if messages := *member; len(messages) > 0 {
+	size := otherFieldsBytes
+	if messages := *member; len(messages) == 0 {
+		*member = []message{} // not null
+	} else {
 		partitions, offsets := make([]uuid.UUID, len(messages)), make([]int64, len(messages))
 		for i := range messages {
 			partitions[i], offsets[i] = messages[i].PartitionID, messages[i].Offset
@@ -173,8 +181,10 @@ func (s *Service) render(ctx context.Context, page any, member *[]message) ([]by
 			return nil, err
 		}
 		for i := range messages {
-			messages[i].Skipped = skipped[i]
+			m := &messages[i]
+			m.Skipped = skipped[i]
+			size += otherFieldsBytes + len(m.Skipped) + len(m.Headers) + len(m.Data) + len(m.Payload) + len(m.PayloadPreview)
 		}
 	}
-	return encodePage(page, member)
+	return wire.MarshalLarge(page, size)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Search is like Page, but lists only the messages that match. It searches a limited
@@ -238,14 +239,14 @@ func (s *Service) SearchPartitions(ctx context.Context, f MessageFilter, text st
 	out.Search.Searched = next.Passed - from.Passed
 	if next.Queue == "" {
 		out.complete()
-		return encode(out)
+		return wire.Marshal(out)
 	}
 	total, _, err := s.Store.SearchSize(ctx, f)
 	if err != nil {
 		return nil, err
 	}
 	out.continueAt(next, total)
-	return encode(out)
+	return wire.Marshal(out)
 }
 
 // matchNames returns the matches of one call. next has no queue if nothing is left.
@@ -290,7 +291,7 @@ func ParsePosition(token string) (p Position, ok bool) {
 }
 
 func (p Position) token() string {
-	text, _ := encode(p) // numbers and strings always encode
+	text, _ := wire.Marshal(p) // numbers and strings always encode
 	return base64.RawURLEncoding.EncodeToString(text)
 }
 

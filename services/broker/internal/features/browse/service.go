@@ -1,7 +1,6 @@
 package browse
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -97,59 +96,6 @@ func New(cfg Config, deps Deps) *Service {
 	cfg.SearchBytes = cmp.Or(cfg.SearchBytes, SearchBytesDefault)
 	cfg.SearchTime = cmp.Or(cfg.SearchTime, SearchTimeDefault)
 	return &Service{cfg, deps}
-}
-
-// encode returns JSON without HTML escaping, so that it is easier to read.
-func encode(v any) ([]byte, error) {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(v); err != nil {
-		return nil, err
-	}
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
-}
-
-// encodePage is encode for a page with the given member "messages", which it empties. It encodes one
-// message at a time, because the encoder needs several times the memory of what it writes.
-func encodePage(page any, member *[]message) ([]byte, error) {
-	messages := *member
-	*member = []message{}
-	empty, err := encode(page)
-	if err != nil {
-		return nil, err
-	}
-	start := []byte(`"messages":[`) // inside a string, the quotes would be escaped
-	before, after, _ := bytes.Cut(empty, start)
-	parts := [][]byte{before, start}
-	for i := range messages {
-		text, err := encode(&messages[i])
-		if err != nil {
-			return nil, err
-		}
-		if i > 0 {
-			parts = append(parts, []byte(","))
-		}
-		parts, messages[i] = append(parts, text), message{}
-	}
-	return bytes.Join(append(parts, after), nil), nil
-}
-
-// encodeWithPayload is encode for an object with the further members "data" and "payload". It
-// allocates the response once, for the same reason as encodePage.
-func encodeWithPayload(object map[string]any, payload json.RawMessage) ([]byte, error) {
-	text, err := encode(object)
-	if err != nil {
-		return nil, err
-	}
-	if bytes.ContainsAny(payload, " \t\r\n") {
-		var compact bytes.Buffer
-		if err := json.Compact(&compact, payload); err != nil {
-			return nil, err
-		}
-		payload = compact.Bytes()
-	}
-	return bytes.Join([][]byte{text[:len(text)-1], []byte(`,"data":`), payload, []byte(`,"payload":`), payload, []byte("}")}, nil), nil
 }
 
 // shown returns a payload as JSON, or null if it is empty.

@@ -252,8 +252,7 @@ func (a *Routes) kvNamespaces(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	body := append([]byte(`{"namespaces":`), list...)
-	return c.Respond(http.StatusOK, append(body, '}'))
+	return c.RespondValue(http.StatusOK, map[string]json.RawMessage{"namespaces": list})
 }
 
 // kvList handles POST /api/v1/resources/kv/list.

@@ -69,15 +69,12 @@ type Page struct {
 	Contains                 string
 }
 
-// maxPage is the maximum number of keys in a page.
-const maxPage = 1000
-
 // ReadPage reads the body of a request to list keys. It clamps the limit to its range.
 func ReadPage(body []byte) (Page, wire.Warnings, error) {
 	f := wire.ReadObject(body, kvPageNames)
 	page := Page{
 		Namespace: keyText(f, "namespace"), Prefix: keyText(f, "prefix"), After: keyText(f, "after"), Contains: keyText(f, "contains"),
-		Limit: f.Clamped("limit", 0, 1, maxPage), KeysOnly: f.Bool("keysOnly", false), IncludeExpired: f.Bool("includeExpired", false),
+		Limit: f.Clamped("limit", 0, 1, pageMax), KeysOnly: f.Bool("keysOnly", false), IncludeExpired: f.Bool("includeExpired", false),
 	}
 	return page, f.Warnings(), f.Err()
 }

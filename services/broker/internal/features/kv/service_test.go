@@ -208,12 +208,12 @@ func TestPagesAreClampedToTheLimit(t *testing.T) {
 	for _, tc := range [][2]string{
 		{page(``), page(`,"limit":50`)},
 		{page(`,"limit":50`), page(`,"limit":50`)},
-		{page(`,"limit":51`), page(`,"limit":51,"limit":50`)},
+		{page(`,"limit":51`), page(`,"limit":50`)},
 		{page(`,"limit":"x"`), page(`,"limit":"x"`)},
 		{aGet + "," + page(`,"limit":7`) + "," + page(``), aGet + "," + page(`,"limit":7`) + "," + page(`,"limit":50`)},
 	} {
 		require.Empty(t, apply(t, s, tc[0]))
-		require.Equal(t, "["+tc[1]+"]", f.ops)
+		require.JSONEq(t, "["+tc[1]+"]", f.ops)
 	}
 	for requested, want := range map[int]int{0: 50, 50: 50, 51: 50, 7: 7} {
 		_, err := s.List(t.Context(), tenant, kv.Page{Namespace: "n", Limit: requested})

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -55,7 +54,7 @@ func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queu
 	case put.Status == ScheduleAbsent:
 		return nil, overQuota
 	}
-	return withPayload(put.View, in.Payload), nil
+	return wire.Marshal(scheduleView{wire.MembersOf(put.View), in.Payload})
 }
 
 // validated is a schedule with its parsed timing. Both fields are nil for an interval.
@@ -122,7 +121,7 @@ func (s *Schedules) Get(ctx context.Context, tenant uuid.UUID, queue, key string
 			return nil, fmt.Errorf("decrypt the payload: %w", err)
 		}
 	}
-	return withPayload(stored.View, stored.Payload), nil
+	return wire.Marshal(scheduleView{wire.MembersOf(stored.View), stored.Payload})
 }
 
 // Delete deletes a schedule and reports whether it existed. Switches and quotas do not apply.
@@ -130,7 +129,8 @@ func (s *Schedules) Delete(ctx context.Context, tenant uuid.UUID, queue, key str
 	return s.database().DeleteSchedule(ctx, tenant, queue, key)
 }
 
-// withPayload adds the member "payload" to a JSON object that has other members.
-func withPayload(view, payload []byte) json.RawMessage {
-	return slices.Concat(view[:len(view)-1], []byte(`, "payload": `), payload, []byte("}"))
+// scheduleView is a schedule in a response. The database cannot add the payload, which may be encrypted.
+type scheduleView struct {
+	wire.Members
+	Payload json.RawMessage `json:"payload"`
 }

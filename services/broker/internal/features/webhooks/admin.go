@@ -50,8 +50,8 @@ func (a *Admin) Enabled() bool { return a.deps.Sender.Enabled() }
 
 // PutResult is the result of Put.
 type PutResult struct {
-	Webhook json.RawMessage `json:"-"`
-	Created bool            `json:"created"`
+	wire.Members      // of the webhook
+	Created      bool `json:"created"`
 	// Secret is empty unless the call has given or generated it.
 	Secret string `json:"secret,omitempty"`
 	// Warning is set if the URL is new, but the retry delays could not be ended.
@@ -90,7 +90,7 @@ func (a *Admin) Put(ctx context.Context, call *entry.Call, queue, group string, 
 		}
 		// The state is newer now. If it cannot be read, the client must still get its secret.
 		if view, err := a.view(ctx, key, true); err == nil {
-			put.Webhook = view
+			put.Members = wire.MembersOf(view)
 		}
 	}
 	return put, nil
@@ -125,7 +125,7 @@ func (a *Admin) checkPut(group string, r *PutRequest) error {
 // tryPut merges a request with the stored webhook, and writes the result unless that webhook has changed meanwhile.
 func (a *Admin) tryPut(ctx context.Context, key Key, r *PutRequest) (put PutResult, status PutStatus, err error) {
 	// Both statements share a slot, because each wait between them makes a conflict more likely.
-	put.Webhook, err = a.deps.Gate.Slots.Run(ctx, "webhook write", entry.ErrProcedure, func(ctx context.Context) (view json.RawMessage, err error) {
+	view, err := a.deps.Gate.Slots.Run(ctx, "webhook write", entry.ErrProcedure, func(ctx context.Context) (view json.RawMessage, err error) {
 		stored, err := a.deps.database().WebhookDefinition(ctx, key)
 		if err != nil {
 			return nil, err
@@ -140,6 +140,7 @@ func (a *Admin) tryPut(ctx context.Context, key Key, r *PutRequest) (put PutResu
 		status, view, err = a.deps.database().PutWebhook(ctx, write, a.deps.Config.Webhooks.MaxPerTenant)
 		return view, err
 	})
+	put.Members = wire.MembersOf(view)
 	return put, status, err
 }
 

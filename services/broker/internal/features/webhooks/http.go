@@ -66,7 +66,7 @@ func (a *Routes) putWebhook(c *httpapi.Exchange) error {
 	if put.Warning != "" {
 		c.Warn(wire.Warnings{put.Warning})
 	}
-	return c.Respond(http.StatusOK, httpapi.Extended(put.Webhook, put))
+	return c.RespondValue(http.StatusOK, put)
 }
 
 // getWebhook handles GET /api/v1/webhooks/:queue/:group.
@@ -89,7 +89,10 @@ func (a *Routes) listWebhooks(c *httpapi.Exchange, p *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	return c.Respond(http.StatusOK, httpapi.Extended(list, map[string]bool{"enabled": a.Webhooks.Enabled()}))
+	return c.RespondValue(http.StatusOK, struct {
+		wire.Members
+		Enabled bool `json:"enabled"`
+	}{wire.MembersOf(list), a.Webhooks.Enabled()})
 }
 
 // deleteWebhook handles DELETE /api/v1/webhooks/:queue/:group.
