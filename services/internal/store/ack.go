@@ -45,7 +45,6 @@ func (v ackResult) outcome() AckOutcome {
 		OK: v.OK, Error: v.Error, Code: v.Code, Acked: v.Acked, Offset: v.Off, Released: v.Released, Dropped: v.Dropped,
 		DLQ: v.DLQ, Worker: v.Worker, Detail: v.Detail, WaitEnded: v.WaitEnded,
 		Halted: v.Halted, Delay: time.Duration(v.DelayMs) * time.Millisecond, Queue: v.Queue, Partition: v.Partition,
-		Noop: v.Effects.positions(EffectNoop), Stale: v.Effects.positions(EffectStale), Unresolved: v.Effects.positions(EffectUnresolved),
 	}
 	if v.Conflated != nil {
 		out.Conflated, out.Skipped = true, *v.Conflated

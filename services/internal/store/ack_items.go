@@ -74,15 +74,6 @@ func (e AckEffects) Of(i int) AckEffect {
 // Head returns the position of the item with EffectHead, or -1.
 func (e AckEffects) Head() int { return slices.Index(e, EffectHead) }
 
-func (e AckEffects) positions(effect AckEffect) (found []int) {
-	for i := range e {
-		if e[i] == effect {
-			found = append(found, i)
-		}
-	}
-	return found
-}
-
 // AckReport is the result of AckItems.
 type AckReport struct {
 	AckOutcome

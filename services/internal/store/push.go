@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -41,34 +40,24 @@ func (w LockWait) millis() *int32 {
 	return &ms
 }
 
-// PushBundle writes segments in one transaction (log_push_multi_v2), creating missing queues and
+const (
+	pushCall       = `queen.log_push_multi_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
+	fencedPushCall = `SELECT CASE WHEN queen.spool_check_fences_v1($13) THEN ` + pushCall + ` END`
+)
+
+// PushBundle writes segments of distinct partitions in one transaction (log_push_multi_v2), creating missing queues and
 // partitions. The results are aligned with segs. A duplicate or busy segment was not written. After
 // an error nothing was written, unless Ambiguous reports otherwise.
 func (s *Store) PushBundle(ctx context.Context, segs []PushSegment, wait LockWait) ([]PushVerdict, error) {
-	fences := fencesOf(segs)
-	push := func(function string, dest any) error {
-		call := function + `($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
-		if len(fences) == 0 {
-			return s.scanBundle(ctx, "push", `SELECT `+call, segs, wait, nil, dest)
-		}
-		return s.scanBundle(ctx, "push", `SELECT CASE WHEN queen.spool_check_fences_v1($13) THEN `+call+` END`, segs, wait, []any{fences}, dest)
+	call, more := `SELECT `+pushCall, []any(nil)
+	if fences := fencesOf(segs); len(fences) > 0 {
+		call, more = fencedPushCall, []any{fences}
 	}
-	if distinctPartitions(segs) {
-		var r appendResult
-		if err := push(`queen.log_push_multi_v2`, r.fields()); err != nil {
-			return nil, err
-		}
-		return r.results(len(segs))
-	}
-	var text []byte
-	if err := push(`queen.log_push_multi_v1`, &text); err != nil {
+	var r appendResult
+	if err := s.scanBundle(ctx, "push", call, segs, wait, more, r.fields()); err != nil {
 		return nil, err
 	}
-	results, err := parseResults(text, len(segs))
-	if err != nil {
-		return nil, fmt.Errorf("push: %w: %w", sqlcall.ErrUnreadable, err)
-	}
-	return results, nil
+	return r.results(len(segs))
 }
 
 // QueuePush adds the push of segments of distinct partitions to a transaction that others share. It skips locked
@@ -76,9 +65,7 @@ func (s *Store) PushBundle(ctx context.Context, segs []PushSegment, wait LockWai
 func QueuePush(batch *pgx.Batch, segs []PushSegment, done func([]PushVerdict)) {
 	// lock_timeout bounds the few waits that SKIP LOCKED cannot avoid, such as that for an uncommitted partition of the
 	// same name. The server evaluates the condition before the call, which is cheaper than a statement of its own.
-	const call = `SELECT CASE WHEN queen.spool_check_fences_v1($13)
-		THEN queen.log_push_multi_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12) END
-		WHERE set_config('lock_timeout', '50ms', TRUE) IS NOT NULL`
+	const call = fencedPushCall + ` WHERE set_config('lock_timeout', '50ms', TRUE) IS NOT NULL`
 	batch.Queue(call, append(bundleArguments(segs, skipRejected, true), fencesOf(segs))...).QueryRow(func(row pgx.Row) error {
 		var r appendResult
 		if err := row.Scan(r.fields()); err != nil {
@@ -98,22 +85,6 @@ func fencesOf(segs []PushSegment) []int64 {
 	}
 	slices.Sort(fences)
 	return slices.Compact(fences)
-}
-
-// distinctPartitions reports whether there are segments, each for another partition.
-func distinctPartitions(segs []PushSegment) bool {
-	type key struct {
-		tenant           uuid.UUID
-		queue, partition string
-	}
-	if len(segs) <= 1 {
-		return len(segs) == 1
-	}
-	seen := make(map[key]struct{}, len(segs))
-	for i := range segs {
-		seen[key{segs[i].Tenant, segs[i].Queue, segs[i].Partition}] = struct{}{}
-	}
-	return len(seen) == len(segs)
 }
 
 // anyKnown reports whether any segment has a partition id.

@@ -142,10 +142,6 @@ type AckOutcome struct {
 	// that the cursor passed without their delivery.
 	Conflated bool
 	Skipped   int64
-	// These hold the positions, in the submitted hashes, of acks that had no effect.
-	Noop       []int
-	Stale      []int
-	Unresolved []int
 }
 
 // CursorKey names one cursor.

@@ -88,7 +88,7 @@ func TestAckOfCompletedMessagesAgreesWithAckByHash(t *testing.T) {
 	b.leased(pid, group, "w", 0, 4)
 	got, err := b.ackByHash(t.Context(), pid, group, "w", hashes(1, 2, 3, 4), nil)
 	require.NoError(t, err)
-	require.Equal(t, store.AckOutcome{OK: true, Acked: 4, Offset: 4, Released: true}, got)
+	require.Equal(t, hashAck{OK: true, Acked: 4, Offset: 4, Released: true}, got)
 	require.Equal(t, finished(4, 14), b.state(pid, group))
 }
 
@@ -131,7 +131,7 @@ func TestAWholeBatchMayRepeatAnID(t *testing.T) {
 	b.leased(pid, group, "w", -1, 2)
 	got, err := b.ackByHash(t.Context(), pid, group, "w", hashes(1, 2, 2), nil)
 	require.NoError(t, err)
-	require.Equal(t, store.AckOutcome{OK: true, Acked: 3, Offset: 2, Released: true}, got)
+	require.Equal(t, hashAck{OK: true, Acked: 3, Offset: 2, Released: true}, got)
 }
 
 func TestAckOfABatchThatLostItsHashes(t *testing.T) {
@@ -177,15 +177,15 @@ func TestAckOfACursorThatMovesMeanwhile(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		change string
-		want   store.AckOutcome
+		want   hashAck
 		state  ackState
 	}{
 		"a part committed": {
 			`UPDATE queen.log_consumers SET committed = 2`,
-			store.AckOutcome{OK: true, Acked: 2, Offset: 4, Released: true, Noop: []int{0, 1}}, finished(4, 12),
+			hashAck{OK: true, Acked: 2, Offset: 4, Released: true, Noop: []int{0, 1}}, finished(4, 12),
 		},
-		"released":    {`UPDATE queen.log_consumers SET worker_id = NULL, batch_end = NULL`, store.AckOutcome{Code: wire.CodeLeaseLost, Error: "invalid or expired lease"}, free(0, 10, 1)},
-		"another end": {`UPDATE queen.log_consumers SET batch_end = 3`, store.AckOutcome{OK: true, Acked: 3, Offset: 3, Released: true, Unresolved: []int{3}}, finished(3, 13)},
+		"released":    {`UPDATE queen.log_consumers SET worker_id = NULL, batch_end = NULL`, hashAck{Code: wire.CodeLeaseLost, Error: "invalid or expired lease"}, free(0, 10, 1)},
+		"another end": {`UPDATE queen.log_consumers SET batch_end = 3`, hashAck{OK: true, Acked: 3, Offset: 3, Released: true, Unresolved: []int{3}}, finished(3, 13)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -204,7 +204,7 @@ func TestAckOfACursorThatMovesMeanwhile(t *testing.T) {
 				})
 			}()
 			<-held
-			resp := make(chan store.AckOutcome)
+			resp := make(chan hashAck)
 			go func() {
 				got, err := b.ackByHash(context.Background(), pid, group, "w", hashes(1, 2, 3, 4), nil)
 				if err != nil {

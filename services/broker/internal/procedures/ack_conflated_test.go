@@ -27,7 +27,10 @@ func TestEveryFormOfAckCompletesAConflatedLease(t *testing.T) {
 	}
 	forms := map[string]func(pid uuid.UUID, end int64) (store.AckOutcome, error){
 		"by hash": func(pid uuid.UUID, end int64) (store.AckOutcome, error) {
-			return b.ackByHash(t.Context(), pid, group, "w", hashes(uint64(end)), nil)
+			out, err := b.store.AckItems(t.Context(), store.AckItems{
+				CursorKey: store.CursorKey{PartitionID: pid, Group: group}, Worker: "w", Hashes: hashes(uint64(end)),
+			}, 0)
+			return out.AckOutcome, err
 		},
 		"with an offset and no lease id": func(pid uuid.UUID, end int64) (store.AckOutcome, error) {
 			out, err := b.store.AckItems(t.Context(), store.AckItems{

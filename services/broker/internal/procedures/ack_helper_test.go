@@ -11,6 +11,29 @@ import (
 
 const group = "g"
 
+// hashAck is the result of an ack by hash in a form for tables.
+type hashAck struct {
+	OK, Released, Dropped, DLQ bool
+	Error, Worker              string
+	Code                       wire.AckCode
+	Acked, Offset              int64
+	Noop, Stale, Unresolved    []int            // the positions of the items with these effects
+	Rest                       store.AckOutcome // the fields that are not above
+}
+
+func hashAckOf(r store.AckReport) hashAck {
+	positions := map[store.AckEffect][]int{}
+	for i, effect := range r.Effects {
+		positions[effect] = append(positions[effect], i)
+	}
+	rest := r.AckOutcome
+	rest.OK, rest.Released, rest.Dropped, rest.DLQ, rest.Error, rest.Worker, rest.Code, rest.Acked, rest.Offset = false, false, false, false, "", "", "", 0, 0
+	return hashAck{
+		r.OK, r.Released, r.Dropped, r.DLQ, r.Error, r.Worker, r.Code, r.Acked, r.Offset,
+		positions[store.EffectNoop], positions[store.EffectStale], positions[store.EffectUnresolved], rest,
+	}
+}
+
 // ackState is a row of log_consumers without its times.
 type ackState struct {
 	Committed     int64

@@ -80,7 +80,7 @@ func TestTheOriginalAckByHashListsTheItemsWithoutEffect(t *testing.T) {
 	b.Exec(`UPDATE queen.log_consumers SET delivered_end = 4`)
 	out, err := b.ackByHash(t.Context(), pid, group, "", hashes(5, 5), nil)
 	require.NoError(t, err)
-	require.Equal(t, store.AckOutcome{OK: true, Acked: 1, Offset: 4}, out, "without a batch")
+	require.Equal(t, hashAck{OK: true, Acked: 1, Offset: 4}, out, "without a batch")
 }
 
 func TestAnAckThatWaitedForTheCursorTakesTheNextRepeat(t *testing.T) {
@@ -89,7 +89,7 @@ func TestAnAckThatWaitedForTheCursorTakesTheNextRepeat(t *testing.T) {
 	b.configure("q", `{"dedupWindowSeconds":0}`, true)
 	pid := b.Queued(segment("q", "p", 5, 5, 5, 5)).PartitionID
 	b.leased(pid, group, "w", -1, 3)
-	var out store.AckOutcome
+	var out hashAck
 	var ack errgroup.Group
 	b.WhileRunning(`UPDATE queen.log_consumers SET committed = 0`, func() {
 		ack.Go(func() (err error) {
@@ -98,7 +98,7 @@ func TestAnAckThatWaitedForTheCursorTakesTheNextRepeat(t *testing.T) {
 		})
 	})
 	require.NoError(t, ack.Wait())
-	require.Equal(t, store.AckOutcome{OK: true, Acked: 1, Offset: 1, Released: true}, out)
+	require.Equal(t, hashAck{OK: true, Acked: 1, Offset: 1, Released: true}, out)
 }
 
 // An ack searches for its ids without a lock, so the cursor may move during the search.
@@ -108,32 +108,32 @@ func TestACursorThatMovesDuringTheSearch(t *testing.T) {
 		seen  string // the state in which the ids are searched
 		now   string // the state in which the ack finds the row
 		acked []uint64
-		want  store.AckOutcome
+		want  hashAck
 		at    int64
 	}{
 		"committed meanwhile": {
 			`committed = 0, batch_end = 4`, `committed = 2`, []uint64{1, 2, 3},
-			store.AckOutcome{OK: true, Acked: 1, Offset: 3, Noop: []int{0, 1}}, 3,
+			hashAck{OK: true, Acked: 1, Offset: 3, Noop: []int{0, 1}}, 3,
 		},
 		"all of the batch": {
 			`committed = 0, batch_end = 4`, `committed = 4, batch_end = NULL, delivered_end = 6`, []uint64{1, 4, 5, 99},
-			store.AckOutcome{OK: true, Acked: 1, Offset: 5, Noop: []int{0, 1}, Unresolved: []int{3}}, 5,
+			hashAck{OK: true, Acked: 1, Offset: 5, Noop: []int{0, 1}, Unresolved: []int{3}}, 5,
 		},
 		"leased anew": {
 			`committed = 4, batch_end = NULL`, `batch_end = 6`, []uint64{2, 5, 7},
-			store.AckOutcome{OK: true, Acked: 1, Offset: 5, Noop: []int{0}, Unresolved: []int{2}}, 5,
+			hashAck{OK: true, Acked: 1, Offset: 5, Noop: []int{0}, Unresolved: []int{2}}, 5,
 		},
 		"several batches further": {
 			`committed = 0, batch_end = 1`, `committed = 5, batch_end = 7`, []uint64{0, 1, 3, 5, 6, 99},
-			store.AckOutcome{OK: true, Acked: 1, Offset: 6, Noop: []int{0, 1, 2, 3}, Unresolved: []int{5}}, 6,
+			hashAck{OK: true, Acked: 1, Offset: 6, Noop: []int{0, 1, 2, 3}, Unresolved: []int{5}}, 6,
 		},
 		"moved back": {
 			`committed = 5, batch_end = NULL`, `committed = 2, delivered_end = 5`, []uint64{1, 3, 99},
-			store.AckOutcome{OK: true, Acked: 1, Offset: 3, Noop: []int{0}, Unresolved: []int{2}}, 3,
+			hashAck{OK: true, Acked: 1, Offset: 3, Noop: []int{0}, Unresolved: []int{2}}, 3,
 		},
 		"leased for the first time": {
 			`committed = 0, batch_end = NULL`, `committed = 0, batch_end = 6`, []uint64{3},
-			store.AckOutcome{OK: true, Acked: 3, Offset: 3}, 3,
+			hashAck{OK: true, Acked: 3, Offset: 3}, 3,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -194,5 +194,5 @@ func TestASearchHoldsNoCursor(t *testing.T) {
 	}))
 	out, err := b.ackByHash(t.Context(), pid, group, "w", hashes(1, 99, 5), nil)
 	require.NoError(t, err)
-	require.Equal(t, store.AckOutcome{OK: true, Acked: 2, Offset: 5, Noop: []int{0}, Unresolved: []int{1}}, out)
+	require.Equal(t, hashAck{OK: true, Acked: 2, Offset: 5, Noop: []int{0}, Unresolved: []int{1}}, out)
 }

@@ -20,75 +20,75 @@ func TestAckByHashDecides(t *testing.T) {
 		options  string
 		ids      []uint64
 		statuses []store.AckStatus
-		want     store.AckOutcome
+		want     hashAck
 		row      ackState
 	}{
 		"all completed releases and resets": {``, []uint64{1, 2, 3, 4}, statuses(ok, ok, ok, ok),
-			store.AckOutcome{OK: true, Acked: 4, Offset: 4, Released: true}, finished(4, 14)},
+			hashAck{OK: true, Acked: 4, Offset: 4, Released: true}, finished(4, 14)},
 		"no statuses are all completed": {``, []uint64{4}, nil,
-			store.AckOutcome{OK: true, Acked: 4, Offset: 4, Released: true}, finished(4, 14)},
+			hashAck{OK: true, Acked: 4, Offset: 4, Released: true}, finished(4, 14)},
 		"the last alone completes what is below": {``, []uint64{4}, statuses(ok),
-			store.AckOutcome{OK: true, Acked: 4, Offset: 4, Released: true}, finished(4, 14)},
+			hashAck{OK: true, Acked: 4, Offset: 4, Released: true}, finished(4, 14)},
 		"a part keeps the lease": {``, []uint64{2}, statuses(ok),
-			store.AckOutcome{OK: true, Acked: 2, Offset: 2}, held(2, 12, 0)},
+			hashAck{OK: true, Acked: 2, Offset: 2}, held(2, 12, 0)},
 		"order does not matter": {``, []uint64{3, 1, 2}, statuses(ok, ok, ok),
-			store.AckOutcome{OK: true, Acked: 3, Offset: 3}, held(3, 13, 0)},
+			hashAck{OK: true, Acked: 3, Offset: 3}, held(3, 13, 0)},
 		"a message may be named twice": {``, []uint64{1, 1}, statuses(ok, ok),
-			store.AckOutcome{OK: true, Acked: 1, Offset: 1}, held(1, 11, 0)},
+			hashAck{OK: true, Acked: 1, Offset: 1}, held(1, 11, 0)},
 		"other words for completed": {``, []uint64{1, 2, 3, 4}, statuses("success", "acked", "ok", ""),
-			store.AckOutcome{OK: true, Acked: 4, Offset: 4, Released: true}, finished(4, 14)},
+			hashAck{OK: true, Acked: 4, Offset: 4, Released: true}, finished(4, 14)},
 		"an unknown word contributes nothing": {``, []uint64{2, 3}, statuses(ok, "Completed"),
-			store.AckOutcome{OK: true, Acked: 2, Offset: 2}, held(2, 12, 0)},
+			hashAck{OK: true, Acked: 2, Offset: 2}, held(2, 12, 0)},
 		"nothing at all": {``, nil, nil,
-			store.AckOutcome{OK: true, Offset: 0}, held(0, 10, 1)},
+			hashAck{OK: true, Offset: 0}, held(0, 10, 1)},
 
 		"retry releases and charges nothing": {``, []uint64{1, 2}, statuses(ok, retry),
-			store.AckOutcome{OK: true, Acked: 1, Offset: 1, Released: true}, free(1, 11, 0)},
+			hashAck{OK: true, Acked: 1, Offset: 1, Released: true}, free(1, 11, 0)},
 		"retry never exhausts": {`{"retryLimit":0}`, []uint64{1}, statuses(retry),
-			store.AckOutcome{OK: true, Offset: 0, Released: true}, free(0, 10, 1)},
+			hashAck{OK: true, Offset: 0, Released: true}, free(0, 10, 1)},
 		"failed with budget charges once": {`{"retryLimit":2}`, []uint64{1, 2, 3}, statuses(failed, failed, failed),
-			store.AckOutcome{OK: true, Offset: 0, Released: true}, free(0, 10, 2)},
+			hashAck{OK: true, Offset: 0, Released: true}, free(0, 10, 2)},
 		"failed advances over the prefix": {``, []uint64{1, 2, 3, 4}, statuses(ok, ok, failed, ok),
-			store.AckOutcome{OK: true, Acked: 2, Offset: 2, Released: true}, free(2, 12, 1)},
+			hashAck{OK: true, Acked: 2, Offset: 2, Released: true}, free(2, 12, 1)},
 		"failed with the budget spent requests a dead letter": {`{"retryLimit":1}`, []uint64{1, 2}, statuses(failed, ok),
-			store.AckOutcome{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
+			hashAck{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
 		"the next message has a budget of its own": {`{"retryLimit":1}`, []uint64{1, 2}, statuses(ok, failed),
-			store.AckOutcome{OK: true, Acked: 1, Offset: 1, Released: true}, free(1, 11, 1)},
+			hashAck{OK: true, Acked: 1, Offset: 1, Released: true}, free(1, 11, 1)},
 		"a lowered limit makes the next one terminal": {`{"retryLimit":0}`, []uint64{1}, statuses(failed),
-			store.AckOutcome{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
+			hashAck{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
 		"either flag enables dead letters": {`{"retryLimit":1,"deadLetterQueue":false}`, []uint64{1}, statuses(failed),
-			store.AckOutcome{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
+			hashAck{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
 		"the other flag too": {`{"retryLimit":1,"dlqAfterMaxRetries":false}`, []uint64{1}, statuses(failed),
-			store.AckOutcome{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
+			hashAck{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
 		"without dead letters it is dropped": {`{"retryLimit":0,"deadLetterQueue":false,"dlqAfterMaxRetries":false}`, []uint64{1, 2, 3}, statuses(ok, ok, failed),
-			store.AckOutcome{OK: true, Acked: 2, Offset: 3, Dropped: true, Released: true}, free(3, 13, 0)},
+			hashAck{OK: true, Acked: 2, Offset: 3, Dropped: true, Released: true}, free(3, 13, 0)},
 		"without dead letters retries still apply": {`{"retryLimit":2,"deadLetterQueue":false,"dlqAfterMaxRetries":false}`, []uint64{1}, statuses(failed),
-			store.AckOutcome{OK: true, Offset: 0, Released: true}, free(0, 10, 2)},
+			hashAck{OK: true, Offset: 0, Released: true}, free(0, 10, 2)},
 		"dlq ignores the budget": {`{"retryLimit":9}`, []uint64{1, 3}, statuses(ok, dlq),
-			store.AckOutcome{OK: true, Acked: 1, Offset: 3, DLQ: true, Worker: "w"}, held(1, 11, 0)},
+			hashAck{OK: true, Acked: 1, Offset: 3, DLQ: true, Worker: "w"}, held(1, 11, 0)},
 		"dlq ignores the flags": {noDLQ, []uint64{1}, statuses(dlq),
-			store.AckOutcome{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
+			hashAck{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
 		"the lowest signal decides": {``, []uint64{4, 3, 2}, statuses(dlq, failed, retry),
-			store.AckOutcome{OK: true, Offset: 0, Released: true}, free(0, 10, 1)},
+			hashAck{OK: true, Offset: 0, Released: true}, free(0, 10, 1)},
 		"completed above the signal is not committed": {``, []uint64{4, 2}, statuses(ok, retry),
-			store.AckOutcome{OK: true, Offset: 0, Released: true}, free(0, 10, 1)},
+			hashAck{OK: true, Offset: 0, Released: true}, free(0, 10, 1)},
 		"completed at the signal is not committed": {``, []uint64{2, 2}, statuses(ok, retry),
-			store.AckOutcome{OK: true, Offset: 0, Released: true}, free(0, 10, 1)},
+			hashAck{OK: true, Offset: 0, Released: true}, free(0, 10, 1)},
 		"dlq before failed at one offset": {``, []uint64{2, 2, 2}, statuses(retry, failed, dlq),
-			store.AckOutcome{OK: true, Offset: 2, DLQ: true, Worker: "w"}, held(0, 10, 1)},
+			hashAck{OK: true, Offset: 2, DLQ: true, Worker: "w"}, held(0, 10, 1)},
 		"failed before retry at one offset": {``, []uint64{1, 1}, statuses(retry, failed),
-			store.AckOutcome{OK: true, Offset: 0, Released: true}, free(0, 10, 2)},
+			hashAck{OK: true, Offset: 0, Released: true}, free(0, 10, 2)},
 
 		"below the cursor is noop or stale": {``, []uint64{0, 0, 0, 0, 2}, statuses(failed, ok, dlq, ok, ok),
-			store.AckOutcome{OK: true, Acked: 2, Offset: 2, Noop: []int{1, 3}, Stale: []int{0, 2}}, held(2, 12, 0)},
+			hashAck{OK: true, Acked: 2, Offset: 2, Noop: []int{1, 3}, Stale: []int{0, 2}}, held(2, 12, 0)},
 		"only below the cursor keeps the lease": {``, []uint64{0}, statuses(retry),
-			store.AckOutcome{OK: true, Stale: []int{0}}, held(0, 10, 1)},
+			hashAck{OK: true, Stale: []int{0}}, held(0, 10, 1)},
 		"above the batch is unresolved": {``, []uint64{5, 7, 4}, statuses(ok, failed, ok),
-			store.AckOutcome{OK: true, Acked: 4, Offset: 4, Released: true, Unresolved: []int{0, 1}}, finished(4, 14)},
+			hashAck{OK: true, Acked: 4, Offset: 4, Released: true, Unresolved: []int{0, 1}}, finished(4, 14)},
 		"never pushed is unresolved": {``, []uint64{99, 1, 99}, statuses(dlq, ok, ok),
-			store.AckOutcome{OK: true, Acked: 1, Offset: 1, Unresolved: []int{0, 2}}, held(1, 11, 0)},
+			hashAck{OK: true, Acked: 1, Offset: 1, Unresolved: []int{0, 2}}, held(1, 11, 0)},
 		"failing an unknown id uses no retry": {``, []uint64{99}, statuses(failed),
-			store.AckOutcome{OK: true, Unresolved: []int{0}}, held(0, 10, 1)},
+			hashAck{OK: true, Unresolved: []int{0}}, held(0, 10, 1)},
 	}
 	shared := setup(t)
 	for name, c := range cases {
@@ -157,10 +157,10 @@ func TestAckByHashRejects(t *testing.T) {
 			before := b.state(pid, group)
 			out, err := b.ackByHash(t.Context(), pid, c.group, c.worker, hashes(4), statuses(ok))
 			require.NoError(t, err)
-			require.Equal(t, store.AckOutcome{Code: codes[c.want], Error: c.want}, out)
-			out, err = b.ackAt(t.Context(), pid, c.group, c.worker, 4, true, 4)
+			require.Equal(t, hashAck{Code: codes[c.want], Error: c.want}, out)
+			positional, err := b.ackAt(t.Context(), pid, c.group, c.worker, 4, true, 4)
 			require.NoError(t, err)
-			require.Equal(t, store.AckOutcome{Code: codes[c.want], Error: c.want}, out)
+			require.Equal(t, store.AckOutcome{Code: codes[c.want], Error: c.want}, positional)
 			require.Equal(t, before, b.state(pid, group))
 		})
 	}
@@ -189,7 +189,7 @@ func TestAckWithoutALease(t *testing.T) {
 
 		out, err = b.ackByHash(t.Context(), pid, group, "", hashes(5, 4, 1), statuses(ok, ok, ok))
 		require.NoError(t, err)
-		require.Equal(t, store.AckOutcome{OK: true, Acked: 4, Offset: 4, Released: true, Unresolved: []int{0}}, out)
+		require.Equal(t, hashAck{OK: true, Acked: 4, Offset: 4, Released: true, Unresolved: []int{0}}, out)
 		require.Equal(t, finished(4, 14), b.state(pid, group))
 	})
 	t.Run("of a batch whose lease has expired", func(t *testing.T) {
@@ -217,7 +217,7 @@ func TestAckWithoutALease(t *testing.T) {
 		}
 		out, err := b.ackByHash(t.Context(), pid, group, "", hashes(6, 4, 3), nil)
 		require.NoError(t, err)
-		require.Equal(t, store.AckOutcome{OK: true, Acked: 2, Offset: 4}, out)
+		require.Equal(t, hashAck{OK: true, Acked: 2, Offset: 4}, out)
 		require.Contains(t, b.ackID(pid, "", 7, ok).Error, "has not received the message")
 		require.Equal(t, finished(4, 3), b.state(pid, group))
 	})
@@ -229,7 +229,7 @@ func TestAckWithoutALease(t *testing.T) {
 		b.expireLease(pid, group)
 		out, err := b.ackByHash(t.Context(), pid, group, "", hashes(1), statuses(dlq))
 		require.NoError(t, err)
-		require.Equal(t, store.AckOutcome{OK: true, Offset: 1, DLQ: true, Worker: "w"}, out)
+		require.Equal(t, hashAck{OK: true, Offset: 1, DLQ: true, Worker: "w"}, out)
 		filed, err := b.store.DLQHead(t.Context(), store.DeadLetter{
 			PartitionID: pid, Group: group, Worker: out.Worker, Offset: out.Offset, Payload: []byte(`1`),
 		})
@@ -247,11 +247,11 @@ func TestAckWindowStartsAtThePurgeWatermark(t *testing.T) {
 	b.Exec(`UPDATE queen.log_partitions SET txns_start = 3`)
 	out, err := b.ackByHash(t.Context(), pid, group, "w", hashes(1, 2, 0, 3), statuses(ok, dlq, ok, ok))
 	require.NoError(t, err)
-	require.Equal(t, store.AckOutcome{OK: true, Acked: 3, Offset: 3, Noop: []int{2}, Unresolved: []int{0, 1}}, out)
+	require.Equal(t, hashAck{OK: true, Acked: 3, Offset: 3, Noop: []int{2}, Unresolved: []int{0, 1}}, out)
 	b.Exec(`DELETE FROM queen.log_txns`)
 	out, err = b.ackByHash(t.Context(), pid, group, "w", hashes(0, 4), statuses(ok, ok))
 	require.NoError(t, err)
-	require.Equal(t, store.AckOutcome{OK: true, Offset: 3, Unresolved: []int{0, 1}}, out)
+	require.Equal(t, hashAck{OK: true, Offset: 3, Unresolved: []int{0, 1}}, out)
 	require.Equal(t, held(3, 13, 0), b.state(pid, group))
 }
 
@@ -265,7 +265,7 @@ func TestAckOfARepeatedIDResolvesToItsFirstCopyInTheBatch(t *testing.T) {
 	b.leased(pid, group, "w", 0, 4)
 	out, err := b.ackByHash(t.Context(), pid, group, "w", hashes(50), statuses(ok))
 	require.NoError(t, err)
-	require.Equal(t, store.AckOutcome{OK: true, Acked: 2, Offset: 2}, out, "not the copy below the cursor, nor a later one")
+	require.Equal(t, hashAck{OK: true, Acked: 2, Offset: 2}, out, "not the copy below the cursor, nor a later one")
 	out, err = b.ackByHash(t.Context(), pid, group, "w", hashes(50, 52), statuses(dlq, ok))
 	require.NoError(t, err)
 	require.Equal(t, int64(3), out.Offset)
@@ -282,15 +282,15 @@ func TestAckFindsIDsManyPagesAway(t *testing.T) {
 	b.Exec(`UPDATE queen.log_partitions SET last_offset = 6000`)
 	b.cursorAt(pid, group, -1)
 	b.Exec(`UPDATE queen.log_consumers SET delivered_end = 6000`)
-	ack := func(ids ...uint64) store.AckOutcome {
+	ack := func(ids ...uint64) hashAck {
 		out, err := b.ackByHash(t.Context(), pid, group, "", hashes(ids...), nil)
 		require.NoError(t, err)
 		return out
 	}
-	require.Equal(t, store.AckOutcome{OK: true, Offset: -1, Unresolved: []int{1}}, ack(500, 1<<40, 2))
+	require.Equal(t, hashAck{OK: true, Offset: -1, Unresolved: []int{1}}, ack(500, 1<<40, 2))
 	b.Exec(`UPDATE queen.log_consumers SET attempt_offset = 6000`)
-	require.Equal(t, store.AckOutcome{OK: true, Acked: 6001, Offset: 6000}, ack(1, 3000))
-	require.Equal(t, store.AckOutcome{OK: true, Offset: 6000, Noop: []int{0, 1, 3}, Unresolved: []int{2}}, ack(3000, 1, 1<<40, 1500))
+	require.Equal(t, hashAck{OK: true, Acked: 6001, Offset: 6000}, ack(1, 3000))
+	require.Equal(t, hashAck{OK: true, Offset: 6000, Noop: []int{0, 1, 3}, Unresolved: []int{2}}, ack(3000, 1, 1<<40, 1500))
 	require.Equal(t, ackState{Committed: 6000, AttemptOffset: new(int64(6000)), Consumed: 6001}, b.state(pid, group))
 }
 

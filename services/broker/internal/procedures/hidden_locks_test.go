@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/queenmq/queen/services/broker/internal/brokertest/calls"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/sqltest"
@@ -66,13 +65,12 @@ func TestADeletionWaitsForAnAckAndThePopThatSharesItsTransaction(t *testing.T) {
 
 func TestDeletionWaitsForATransactionThatWritesAPartitionTwice(t *testing.T) {
 	t.Parallel()
-	for name, write := range map[string]func(context.Context, *calls.All) error{
-		"bundle": func(ctx context.Context, s *calls.All) error {
-			_, err := s.PushBundle(ctx, []store.PushSegment{segment("q", "p", 2), segment("q", "p", 3)}, store.WaitForLocks)
-			return err
+	for name, write := range map[string]func(context.Context, *bench) error{
+		"bundle": func(ctx context.Context, b *bench) error {
+			return failure(b.PushRepeating(ctx, segment("q", "p", 2), segment("q", "p", 3)))
 		},
-		"transaction": func(ctx context.Context, s *calls.All) error {
-			_, err := s.Transaction(ctx, store.Transaction{
+		"transaction": func(ctx context.Context, b *bench) error {
+			_, err := b.store.Transaction(ctx, store.Transaction{
 				Tenant: store.DefaultTenant(), Pushes: []store.PushSegment{segment("q", "p", 2), segment("q", "p", 3)},
 			})
 			return err
@@ -84,7 +82,7 @@ func TestDeletionWaitsForATransactionThatWritesAPartitionTwice(t *testing.T) {
 			b.Queued(segment("q", "p", 1))
 			release := b.hold(`SELECT FROM queen.log_partitions FOR NO KEY UPDATE`)
 			var group errgroup.Group
-			group.Go(func() error { return write(t.Context(), b.store) })
+			group.Go(func() error { return write(t.Context(), b.bench) })
 			b.waiting(1)
 			b.deletion(&group)
 			b.waiting(2)

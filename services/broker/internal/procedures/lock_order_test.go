@@ -172,9 +172,14 @@ func (s *swarm) kinds() map[string]func(context.Context) error {
 // push gives every message the id 1, by which it can be acknowledged.
 func (s *swarm) push(ctx context.Context) error {
 	segments := make([]store.PushSegment, 1+rand.IntN(6))
+	distinct := map[[2]string]bool{}
 	for i := range segments {
 		segments[i] = segment(s.queue(), s.partition(), 1, 1, 1)
 		segments[i].Verified = store.VerifiedMinted
+		distinct[[2]string{segments[i].Queue, segments[i].Partition}] = true
+	}
+	if len(distinct) < len(segments) {
+		return failure(s.PushRepeating(ctx, segments...))
 	}
 	return failure(s.store.PushBundle(ctx, segments, oneOf(store.WaitForLocks, store.SkipLocked)))
 }

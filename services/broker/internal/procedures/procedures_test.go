@@ -20,9 +20,9 @@ func (b *bench) scan(ctx context.Context, call string, args []any, dest ...any) 
 }
 
 // ackByHash acknowledges items without offsets. worker "" skips the lease check, and nil statuses mean completed.
-func (b *bench) ackByHash(ctx context.Context, pid uuid.UUID, group, worker string, hashes [][16]byte, statuses []store.AckStatus) (store.AckOutcome, error) {
+func (b *bench) ackByHash(ctx context.Context, pid uuid.UUID, group, worker string, hashes [][16]byte, statuses []store.AckStatus) (hashAck, error) {
 	report, err := b.store.AckItems(ctx, store.AckItems{CursorKey: store.CursorKey{PartitionID: pid, Group: group}, Worker: worker, Hashes: hashes, Statuses: statuses}, 0)
-	return report.AckOutcome, err
+	return hashAckOf(report), err
 }
 
 // positionalAck is the result of an ack by offset, which ends the lease when it is accepted.

@@ -208,7 +208,8 @@ func TestProbeIgnoresRowsBelowSidecarStart(t *testing.T) {
 func TestOnePartitionMayOccurSeveralTimesInACall(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	v := b.Push(segment("q", "p", 1, 2), segment("q", "r", 1), segment("q", "p", 2, 3), segment("q", "p", 3), segment("q", "r", 4))
+	v, err := b.PushRepeating(t.Context(), segment("q", "p", 1, 2), segment("q", "r", 1), segment("q", "p", 2, 3), segment("q", "p", 3), segment("q", "r", 4))
+	require.NoError(t, err)
 	require.Equal(t, []store.PushStatus{store.PushQueued, store.PushQueued, store.PushDuplicate, store.PushQueued, store.PushQueued},
 		[]store.PushStatus{v[0].Status, v[1].Status, v[2].Status, v[3].Status, v[4].Status})
 	require.Equal(t, []store.Dup{{Index: 0, Offset: 1}}, v[2].Dups)

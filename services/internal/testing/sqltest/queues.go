@@ -1,6 +1,7 @@
 package sqltest
 
 import (
+	"context"
 	"crypto/rand"
 	mathrand "math/rand/v2"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -37,7 +39,17 @@ func Fresh(queue, partition string, n int) store.PushSegment {
 	return s
 }
 
-// Push pushes segments in one call, which must succeed.
+// PushRepeating pushes segments of which several may have the same partition, as transactions, stream cycles and the spool do.
+func (b *Bench) PushRepeating(ctx context.Context, segs ...store.PushSegment) ([]store.PushVerdict, error) {
+	const call = `SELECT queen.log_push_multi_v1($2, $3, $4, $5, $7, $6, $1, $8, $9, $10, $11)`
+	results, err := sqlcall.ForAll(b.DB).JSON(ctx, "push", call, store.PushArrays(segs)...)
+	if err != nil {
+		return nil, err
+	}
+	return store.PushResults(results, len(segs))
+}
+
+// Push pushes segments of distinct partitions in one call, which must succeed.
 func (b *Bench) Push(segs ...store.PushSegment) []store.PushVerdict {
 	b.T.Helper()
 	results, err := b.Store.PushBundle(b.T.Context(), segs, store.WaitForLocks)

@@ -222,7 +222,7 @@ func TestTimersAreDeliveredOnce(t *testing.T) {
 	})
 	group.Go(func() error {
 		for going() {
-			if _, err := b.Store.PushBundle(ctx, []store.PushSegment{sqltest.Fresh("q", fmt.Sprintf("p%d", rand.IntN(partitions)), 2), sqltest.Fresh("q", "p0", 1)}, store.WaitForLocks); err != nil {
+			if _, err := b.PushRepeating(ctx, sqltest.Fresh("q", fmt.Sprintf("p%d", rand.IntN(partitions)), 2), sqltest.Fresh("q", "p0", 1)); err != nil {
 				return err
 			}
 		}
