@@ -144,9 +144,19 @@ func (f *fakeStore) total() int {
 
 // callsOf returns the calls of some methods. The hot list adds others in the background.
 func (f *fakeStore) callsOf(names ...string) []call {
+	return slices.DeleteFunc(f.allCalls(), func(c call) bool { return !slices.Contains(names, c.name) })
+}
+
+func (f *fakeStore) allCalls() []call {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(f.calls), func(c call) bool { return !slices.Contains(names, c.name) })
+	return slices.Clone(f.calls)
+}
+
+func (f *fakeStore) forgetCalls() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.calls = nil
 }
 
 // count returns how often a method was called.

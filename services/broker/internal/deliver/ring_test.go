@@ -26,7 +26,7 @@ func (b *fixture) known(t *testing.T, pending ...string) {
 	require.NoError(t, b.list.Reseed(t.Context(), tenant, "q", "g"))
 	b.store.mu.Lock()
 	defer b.store.mu.Unlock()
-	b.store.calls = nil
+	b.store.forgetCalls()
 }
 
 func (b *fixture) ready() int { return b.list.Ready(tenant, "q", "g") }

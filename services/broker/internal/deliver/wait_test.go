@@ -61,8 +61,9 @@ func TestReChecksBackOff(t *testing.T) {
 		<-b.start(t.Context(), specific(query(true, 5*time.Second)))
 		require.Equal(t, 1, b.store.count("specific"), "the first attempt is a claim; the probe says that no other is worth it")
 		var gaps []int64
-		for i := 1; i < len(b.store.calls); i++ {
-			gaps = append(gaps, b.store.calls[i].at.Sub(b.store.calls[i-1].at).Milliseconds())
+		calls := b.store.allCalls()
+		for i := 1; i < len(calls); i++ {
+			gaps = append(gaps, calls[i].at.Sub(calls[i-1].at).Milliseconds())
 		}
 		require.Equal(t, []int64{100, 100, 100, 800, 1000, 1000, 1000}, gaps)
 	})
@@ -206,7 +207,7 @@ func TestManyParkedPopsShareTheirReChecks(t *testing.T) {
 			time.Sleep(5 * time.Millisecond)
 		}
 		b.store.mu.Lock()
-		b.store.calls = nil
+		b.store.forgetCalls()
 		b.store.mu.Unlock()
 		time.Sleep(10 * time.Second)
 		looks := b.store.count("specific")
