@@ -27,7 +27,6 @@ type Receiver struct {
 	reply      func(Delivery) Reply
 	deliveries []Delivery
 	open, peak int
-	senders    map[string]bool // the addresses that requests came from
 }
 
 // Delivery is one request to a Receiver.
@@ -44,8 +43,6 @@ type Delivery struct {
 	Began, Ended time.Time
 	// Status is 0 while the request is open, and after a reset or a cancellation.
 	Status int
-	// Kept is set if its connection had carried an earlier request.
-	Kept bool
 	// Cancelled is set if the sender closed the connection before the response.
 	Cancelled bool
 }
@@ -71,7 +68,7 @@ func Hang(Delivery) Reply { return Reply{Until: make(chan struct{})} }
 // StartReceiver runs a receiver until the test ends. See SetReply for reply.
 func StartReceiver(t testing.TB, reply func(Delivery) Reply) *Receiver {
 	t.Helper()
-	r := &Receiver{reply: reply, senders: map[string]bool{}}
+	r := &Receiver{reply: reply}
 	// A webhook can outlive its receiver, so the port must not go to another listener.
 	port, err := freeport.Reserve()
 	require.NoError(t, err)
@@ -173,7 +170,6 @@ func (r *Receiver) begin(req *http.Request, body string) (index int, reply Reply
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d.Index, d.Began = len(r.deliveries), time.Now()
-	d.Kept, r.senders[req.RemoteAddr] = r.senders[req.RemoteAddr], true
 	r.deliveries = append(r.deliveries, d)
 	r.open++
 	r.peak = max(r.peak, r.open)
