@@ -68,6 +68,21 @@ func TestTimersConcurrentClaimsAreDisjoint(t *testing.T) {
 	}
 }
 
+// applyBehind runs an operation that has to wait for the transaction of a statement, and returns its status.
+func (b *bench) applyBehind(statement, op string) any {
+	b.T.Helper()
+	var results []map[string]any
+	var group errgroup.Group
+	b.WhileRunning(statement, func() {
+		group.Go(func() (err error) {
+			results, err = b.applyTimers(op)
+			return err
+		})
+	})
+	require.NoError(b.T, group.Wait())
+	return results[0]["status"]
+}
+
 // A cancel that meets a claim in progress is too late, and a schedule makes a new timer.
 func TestTimersCancelMeetsClaim(t *testing.T) {
 	t.Parallel()
@@ -75,19 +90,7 @@ func TestTimersCancelMeetsClaim(t *testing.T) {
 	for op, status := range map[string]string{cancel("k"): "too_late", schedule("k", 5000): "scheduled"} {
 		b.Exec(`DELETE FROM queen.log_timers`)
 		b.timers(schedule("k", -1000))
-		result := make(chan map[string]any, 1)
-		var group errgroup.Group
-		b.WhileRunning(claimAll, func() {
-			group.Go(func() error {
-				all, err := b.applyTimers(op)
-				if err == nil {
-					result <- all[0]
-				}
-				return err
-			})
-		})
-		require.NoError(t, group.Wait())
-		require.Equal(t, status, (<-result)["status"], op)
+		require.Equal(t, status, b.applyBehind(claimAll, op), op)
 		require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NOT NULL`))
 	}
 }
@@ -116,33 +119,17 @@ func TestTimersRescheduleMeetsFire(t *testing.T) {
 	})
 	require.Equal(t, []string{"l"}, b.delivered())
 
-	b.lapse()
-	for _, c := range []struct{ op, status string }{{schedule("k", 60_000), "scheduled"}, {cancel("k"), "absent"}} {
+	// fireNew claims a new timer k, and returns the statement that fires it.
+	fireNew := func() string {
 		b.Exec(`DELETE FROM queen.log_timers`)
 		b.timers(schedule("k", -1000))
-		claimed := b.claim(1)
-		fire := fmt.Sprintf(`SELECT queen.log_timers_fire_v1(ARRAY['%s'::uuid], ARRAY['q'], ARRAY['Default'], ARRAY[1], ARRAY['0123456789abcdef'::bytea],
-			ARRAY['k;'::bytea], ARRAY['k'], ARRAY[1], ARRAY['%s'::uuid])`, store.DefaultTenant(), claimed[0].Token)
-		result := make(chan map[string]any, 1)
-		var group errgroup.Group
-		if c.status == "absent" {
-			// A cancel reads the committed row, which is still claimed.
-			b.Inside(fire, func() { require.Equal(t, "too_late", b.timers(c.op)[0]["status"]) })
-			require.Equal(t, "absent", b.timers(c.op)[0]["status"])
-			continue
-		}
-		b.WhileRunning(fire, func() {
-			group.Go(func() error {
-				all, err := b.applyTimers(c.op)
-				if err == nil {
-					result <- all[0]
-				}
-				return err
-			})
-		})
-		require.NoError(t, group.Wait())
-		require.Equal(t, c.status, (<-result)["status"])
+		return fmt.Sprintf(`SELECT queen.log_timers_fire_v1(ARRAY['%s'::uuid], ARRAY['q'], ARRAY['Default'], ARRAY[1], ARRAY['0123456789abcdef'::bytea],
+			ARRAY['k;'::bytea], ARRAY['k'], ARRAY[1], ARRAY['%s'::uuid])`, store.DefaultTenant(), b.claim(1)[0].Token)
 	}
+	require.Equal(t, "scheduled", b.applyBehind(fireNew(), schedule("k", 60_000)))
+	// A cancel reads the committed row, which is still claimed.
+	b.Inside(fireNew(), func() { require.Equal(t, "too_late", b.timers(cancel("k"))[0]["status"]) })
+	require.Equal(t, "absent", b.timers(cancel("k"))[0]["status"])
 }
 
 // Failing and dead-lettering wait for a locked row and then check its new version.
