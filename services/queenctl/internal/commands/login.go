@@ -14,6 +14,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/config"
+	"github.com/queenmq/queen/services/queenctl/internal/input"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
 )
 
@@ -104,9 +105,11 @@ func (a *app) readToken() (string, error) {
 	case a.stdinTerminal:
 		text, err = a.promptHidden("Token: ")
 	default:
-		var input []byte
-		input, err = io.ReadAll(io.LimitReader(a.stdin, maxTokenBytes+1))
-		if text = string(input); len(text) > maxTokenBytes {
+		var read []byte
+		if read, err = input.ReadFile(input.Stdin, a.stdin); errors.Is(err, input.ErrEncoding) {
+			return "", usagef("read the token: %w", err)
+		}
+		if text = string(read); len(text) > maxTokenBytes {
 			return "", usagef("the token is larger than %s", output.Size(maxTokenBytes))
 		}
 	}

@@ -66,6 +66,11 @@ func (f *loadFlags) inputOptions() (input.Options, error) {
 		format = input.FormatOf(f.file)
 	}
 	options := input.Options{Format: format, JSONColumns: f.jsonColumns}
+	if f.encoding != "" {
+		if options.Encoding, err = htmlindex.Get(f.encoding); err != nil {
+			return options, usagef("--encoding %q is unknown; use a name such as windows-1252, shift_jis or utf-16le", f.encoding)
+		}
+	}
 	switch {
 	case f.delimiter == "":
 	case f.delimiter == "tab" || f.delimiter == `\t`:
@@ -111,21 +116,10 @@ func (a *app) loadFile(ctx context.Context, queue string, flags *loadFlags) erro
 	progress := a.out.Progress(loadProgressLabel)
 	defer progress.Stop()
 	counter := &countingReader{reader: file}
-	var source io.Reader = counter
 	var size int64
 	if opened, ok := file.(*os.File); ok {
 		if info, err := opened.Stat(); err == nil {
 			size = info.Size()
-		}
-	}
-	if flags.encoding != "" {
-		encoding, err := htmlindex.Get(flags.encoding)
-		if err != nil {
-			return usagef("--encoding %q is unknown; use a name such as windows-1252, shift_jis or utf-16le", flags.encoding)
-		}
-		// The decoder of UTF-8 would replace invalid bytes instead of reporting them.
-		if name, _ := htmlindex.Name(encoding); name != "utf-8" {
-			source = encoding.NewDecoder().Reader(source)
 		}
 	}
 	flags.options.Runs = &load.Runs{File: regularFile(flags.file), Restart: flags.restart}
@@ -133,7 +127,7 @@ func (a *app) loadFile(ctx context.Context, queue string, flags *loadFlags) erro
 		flags.options.Runs.Dir = filepath.Join(cache, "queenctl", "push")
 	}
 	options.Warnf = a.out.Warnf
-	reader := input.NewReader(source, options)
+	reader := input.NewReader(counter, options)
 	var records, arrays int
 	stop, err := a.load(ctx, queue, flags, func() (input.Record, error) {
 		record, err := reader.Next()
@@ -194,7 +188,7 @@ func (a *app) load(ctx context.Context, queue string, flags *loadFlags, next fun
 	case stop == nil:
 		return nil, err
 	case errors.Is(stop, input.ErrEncoding):
-		return stop, usagef("%w; save it as UTF-8, or name its --encoding, such as windows-1252", stop)
+		return stop, usagef("%w; if it is in another encoding, save it as UTF-8 or name its --encoding, such as windows-1252", stop)
 	case stop.BadInput:
 		return stop, withExit(exitUsage, stop)
 	}

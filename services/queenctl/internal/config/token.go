@@ -10,6 +10,7 @@ import (
 	"github.com/zalando/go-keyring"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/input"
 )
 
 // The forms of a token-ref.
@@ -70,7 +71,7 @@ func tokenSource(ref string) (func(context.Context) (string, error), error) {
 }
 
 func readTokenFile(path string) (string, error) {
-	text, err := os.ReadFile(path)
+	text, err := input.ReadFile(path, os.Stdin)
 	token := CleanToken(string(text))
 	if err == nil && token == "" {
 		err = fmt.Errorf("%s is empty", path)

@@ -162,8 +162,6 @@ func (c *csvReader) parseRow() (r row, err error) {
 	parser.Comma, parser.TrimLeadingSpace, parser.LazyQuotes = c.Delimiter, c.trimSpace, lazy
 	if r.fields, err = parser.Read(); errors.Is(err, csv.ErrQuote) || errors.Is(err, csv.ErrBareQuote) {
 		return r, errQuote
-	} else if !utf8.ValidString(r.text) {
-		return r, ErrEncoding
 	}
 	return r, err
 }
@@ -181,7 +179,7 @@ func (c *csvReader) next() (Record, error) {
 	}
 	c.detected = false
 	// After a wrong quote in several lines, the start of the next row is unknown.
-	skippable := err == nil || errors.Is(err, ErrEncoding) || errors.Is(err, errQuote) && c.text.line == r.line
+	skippable := err == nil || errors.Is(err, errQuote) && c.text.line == r.line
 	var data []byte
 	if err = cmp.Or(err, c.checkRow(r)); err == nil {
 		data, err = c.object(r.fields)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"unicode/utf8"
 )
 
 // nextLine returns the next value of JSON Lines. An indented value may span lines, as jq prints it.
@@ -92,8 +91,6 @@ func (r *Reader) jsonRecord(first int, data []byte, err error) (Record, *LineErr
 	case err != nil:
 	case len(data) > r.text.limit:
 		err = r.text.tooLong()
-	case !utf8.Valid(data):
-		line, err = first+linesBeforeInvalid(data), ErrEncoding
 	case line > first:
 		var compact bytes.Buffer
 		err = json.Compact(&compact, data)

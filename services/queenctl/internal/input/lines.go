@@ -3,6 +3,7 @@ package input
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"fmt"
 )
 
@@ -20,6 +21,8 @@ type lineReader struct {
 	last byte
 	// size counts the bytes that were read for the current record, which may have at most limit.
 	size, limit int
+	// damaged is the first line of the current record that has a damageMark, or zero.
+	damaged int
 }
 
 // peek returns the buffered text, after waiting until it has n bytes or ends.
@@ -60,6 +63,12 @@ func (l *lineReader) Read(p []byte) (int, error) {
 	if l.last == '\n' || l.last == '\r' && next[0] != '\n' {
 		l.line++
 	}
+	// Stop before the damage, which may belong to a later item of an array.
+	if damage := bytes.IndexByte(next, damageMark); damage > 0 {
+		next = next[:damage]
+	} else if damage == 0 {
+		l.damaged = cmp.Or(l.damaged, l.line)
+	}
 	l.last, l.size = next[len(next)-1], l.size+len(next)
 	return l.text.Read(p[:len(next)])
 }
@@ -78,7 +87,7 @@ func (l *lineReader) appendLine(text []byte) ([]byte, error) {
 func (l *lineReader) atLineEnd() bool { return l.last == '\n' || l.last == '\r' }
 
 // startRecord moves to the start of the next line, and returns the error that ends the text if there is none.
-// It skips a byte order mark, which remains in the middle when files are joined.
+// It skips a byte order mark, which also occurs in the middle when files are joined.
 func (l *lineReader) startRecord() error {
 	l.size = 0
 	if l.last == '\r' && bytes.HasPrefix(l.peek(1), []byte("\n")) {

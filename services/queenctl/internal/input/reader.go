@@ -10,6 +10,8 @@ import (
 	"io"
 	"path/filepath"
 	"strings"
+
+	"golang.org/x/text/encoding"
 )
 
 // Format is the layout of the records in a text.
@@ -60,6 +62,8 @@ func FormatOf(file string) Format {
 // Options say how to read records. The zero value detects everything.
 type Options struct {
 	Format Format
+	// Encoding is that of input without a byte order mark. The default is UTF-8.
+	Encoding encoding.Encoding
 	// Delimiter separates the fields of CSV. Zero detects a comma, a semicolon, a tab or a bar.
 	Delimiter rune
 	// JSONColumns names the columns of CSV whose fields are JSON. Other fields become strings.
@@ -81,7 +85,7 @@ type Record struct {
 // LineError is a fault in the input.
 type LineError struct {
 	Line int
-	// Start is the first line of a JSON value that has the fault, or zero.
+	// Start is the first line of the record that has the fault, or zero.
 	Start int
 	// Skippable says that the fault is confined to one record, so that Next can be called again.
 	Skippable bool
@@ -98,9 +102,11 @@ type Reader struct {
 	options Options
 	text    *lineReader
 	next    func() (Record, error)
+	// errDamaged is the error for a record that is not valid in its encoding.
+	errDamaged error
 }
 
-// NewReader returns a reader of the records in r, which is UTF-8, or UTF-16 with a byte order mark.
+// NewReader returns a reader of the records in r.
 func NewReader(r io.Reader, options Options) *Reader {
 	if options.Warnf == nil {
 		options.Warnf = func(string, ...any) {}
@@ -113,7 +119,7 @@ func (r *Reader) Next() (record Record, err error) {
 	if r.next == nil {
 		err = r.start()
 	}
-	if err == nil {
+	if err == nil && r.text.damaged == 0 { // no record can be read under a damaged header
 		record, err = r.next()
 	}
 	if err != nil && r.text.err != nil && !errors.Is(r.text.err, io.EOF) && r.Buffered() == 0 {
@@ -122,7 +128,20 @@ func (r *Reader) Next() (record Record, err error) {
 	if _, located := errors.AsType[*LineError](err); err != nil && !located && !errors.Is(err, io.EOF) {
 		err = &LineError{Line: max(r.text.line, 1), Err: err}
 	}
+	if r.text.damaged > 0 {
+		return Record{}, r.damagedRecord(record, err)
+	}
 	return record, err
+}
+
+// damagedRecord returns the error for a record with invalid text, which is also the likely cause of err.
+func (r *Reader) damagedRecord(record Record, err error) *LineError {
+	damaged := &LineError{Line: r.text.damaged, Start: record.Line, Skippable: record.Data != nil, Err: r.errDamaged}
+	if fault, ok := errors.AsType[*LineError](err); ok {
+		damaged.Start, damaged.Skippable = cmp.Or(fault.Start, fault.Line), fault.Skippable
+	}
+	r.text.damaged = 0
+	return damaged
 }
 
 // Buffered returns the size of the text that has been read ahead of the last record. Call it only after Next.
@@ -130,7 +149,9 @@ func (r *Reader) Buffered() int { return r.text.text.Buffered() }
 
 // start chooses the format.
 func (r *Reader) start() (err error) {
-	r.text = &lineReader{text: bufio.NewReaderSize(decode(r.source), lookahead), last: '\n', limit: cmp.Or(r.options.MaxRecordBytes, MaxBytes)}
+	var text io.Reader
+	text, r.errDamaged = decode(r.source, r.options.Encoding)
+	r.text = &lineReader{text: bufio.NewReaderSize(text, lookahead), last: '\n', limit: cmp.Or(r.options.MaxRecordBytes, MaxBytes)}
 	if err := r.text.skipBlankLines(); err != nil {
 		return err
 	}

@@ -14,6 +14,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/japanese"
+	"golang.org/x/text/encoding/unicode"
 )
 
 // readAll returns each record as "line data".
@@ -45,21 +49,22 @@ func TestEveryEncodingAndLineEndGivesTheSameRecords(t *testing.T) {
 		"\n{\"n\": 12345678901234567890}\n  \n\"é😀\"\n": {`2 {"n": 12345678901234567890}`, `4 "é😀"`},
 		"{\n  \"a\": [\n    1\n  ]\n}\n{}":              {`1 {"a":[1]}`, `6 {}`},
 		"[\n  {\n    \"a\": \"],\\\"\"\n  },\n  2\n]\n": {`2 {"a":"],\""}`, `5 2`},
-		"[1,[2]]\n":                         {`1 [1,[2]]`},
-		"[ {},2]\n":                         {`1 {}`, `1 2`},
-		"[1,2]\n[3]\n":                      {`1 [1,2]`, `2 [3]`},
-		"[ ]\n":                             nil,
-		" \n":                               nil,
-		"1\n\uFEFF2\n":                      {`1 1`, `2 2`},
-		"a,b\n007,\"x\ny\"\n\n,\n<, z\n":    {`2 {"a":"007","b":"x\ny"}`, `6 {"a":"<","b":" z"}`},
-		"\na ;price, net;\n1;2,5;\n;;\n":    {`3 {"a":"1","price, net":"2,5"}`},
-		"a\tb\n\t2\n":                       {`2 {"a":"","b":"2"}`},
-		"a,b\"\n27\" x,say \"hi\"\n5\",6\n": {`2 {"a":"27\" x","b\"":"say \"hi\""}`, `3 {"a":"5\"","b\"":"6"}`},
-		"home,away\nAway,Home\n\"home\",away\n1,2": {`2 {"home":"Away","away":"Home"}`, `3 {"home":"home","away":"away"}`, `4 {"home":"1","away":"2"}`},
-		"sep=§\na§b\n¢§2\n":                        {`3 {"a":"¢","b":"2"}`},
-		"\ta\tb\n\t1\t2\n":                         {`2 {"a":"1","b":"2"}`},
-		"sep=:\na:b\n1:2\n":                        {`3 {"a":"1","b":"2"}`},
-		"\"a\", \"b;\"\n\"1\", \"2,3\"\n":          {`2 {"a":"1","b;":"2,3"}`},
+		"\"\uFFFD😀\uFFFD\"\n":                           {"1 \"\uFFFD😀\uFFFD\""},
+		"[1,[2]]\n":                                     {`1 [1,[2]]`},
+		"[ {},2]\n":                                     {`1 {}`, `1 2`},
+		"[1,2]\n[3]\n":                                  {`1 [1,2]`, `2 [3]`},
+		"[ ]\n":                                         nil,
+		" \n":                                           nil,
+		"1\n\uFEFF2\n":                                  {`1 1`, `2 2`},
+		"a,b\n007,\"x\ny\"\n\n,\n<, z\n":                {`2 {"a":"007","b":"x\ny"}`, `6 {"a":"<","b":" z"}`},
+		"\na ;price, net;\n1;2,5;\n;;\n":                {`3 {"a":"1","price, net":"2,5"}`},
+		"a\tb\n\t2\n":                                   {`2 {"a":"","b":"2"}`},
+		"a,b\"\n27\" x,say \"hi\"\n5\",6\n":             {`2 {"a":"27\" x","b\"":"say \"hi\""}`, `3 {"a":"5\"","b\"":"6"}`},
+		"home,away\nAway,Home\n\"home\",away\n1,2":      {`2 {"home":"Away","away":"Home"}`, `3 {"home":"home","away":"away"}`, `4 {"home":"1","away":"2"}`},
+		"sep=§\na§b\n¢§2\n":                             {`3 {"a":"¢","b":"2"}`},
+		"\ta\tb\n\t1\t2\n":                              {`2 {"a":"1","b":"2"}`},
+		"sep=:\na:b\n1:2\n":                             {`3 {"a":"1","b":"2"}`},
+		"\"a\", \"b;\"\n\"1\", \"2,3\"\n":               {`2 {"a":"1","b;":"2,3"}`},
 	} {
 		for _, end := range []string{"\n", "\r\n", "\r"} {
 			text := strings.ReplaceAll(text, "\n", end)
@@ -89,6 +94,9 @@ func TestAFaultNamesItsLine(t *testing.T) {
 		{text: "{}\n{\"a\":1\n{}\n", before: 1, err: "line 2: not valid JSON"},
 		{text: "{}\n{},\n", before: 1, err: "line 2: not valid JSON"},
 		{text: "{}\n\"\xe9\"\n", before: 1, err: "line 2: the text is not valid UTF-8"},
+		{text: "[\"\uFFFD\",\"\xe9\",{}]", options: Options{Format: JSONArray}, before: 1, err: "line 1: the text is not valid UTF-8"},
+		{text: inUTF16("\uFEFFa,b\n1,2", false) + "3", err: "line 2: the text is not valid UTF-16LE"},
+		{text: inUTF16("\uFEFF1\n", true) + "\x00", before: 1, err: "line 2: the text is not valid UTF-16BE"},
 		{text: inUTF16("1\n2", false), err: "UTF-16 without a byte order mark"},
 		{text: inUTF16("a,b\n1,2", true), options: Options{Format: CSV}, err: "UTF-16 without a byte order mark"},
 		{text: "hello\nworld\n", err: "line 1: not valid JSON"},
@@ -125,6 +133,44 @@ func TestAFaultNamesItsLine(t *testing.T) {
 	}
 }
 
+func TestInvalidTextIsRejectedInEveryEncoding(t *testing.T) {
+	le := func(text string) string { return inUTF16(text, false) }
+	be := func(text string) string { return inUTF16(text, true) }
+	plain := func(text string) string { return text }
+	for _, c := range []struct {
+		name, mark, damage string
+		encode             func(string) string
+		given              encoding.Encoding
+	}{
+		{"UTF-8", "", "\xe9", plain, nil},
+		{"UTF-8", "", "\xed\xa0\x80", plain, unicode.UTF8},
+		{"UTF-8", byteOrderMark, "\xef\xbf", plain, nil},
+		{"UTF-8", byteOrderMark, "\xe9", plain, charmap.Windows1252},
+		{"UTF-16LE", byteOrderMark, "\x3d\xd8", le, nil},
+		{"UTF-16LE", byteOrderMark, "\x00\xde\x00\xde", le, nil},
+		{"UTF-16BE", byteOrderMark, "\xde\x00", be, nil},
+		{"UTF-16LE", "", "\x3d\xd8", le, unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)},
+		{"WINDOWS-1252", "", "\x81", plain, charmap.Windows1252},
+		{"SHIFT_JIS", "", "\xff", plain, japanese.ShiftJIS},
+	} {
+		// Each layout has one good record, and then the damage at the @ on line 3.
+		for _, layout := range []string{"1\n\n\"@\"\n", "1\n\n@", "1\n\n2@\n", "1\n[\n \"@\"\n]", "[\n\n1,\"@\"]", "[\n1\n]@", "a,b\n1,2\n3,@", "a,b\n1,2\n\"@\n\",4"} {
+			before, after, _ := strings.Cut(layout, "@")
+			saved := c.encode(c.mark+before) + c.damage + c.encode(after)
+			for _, r := range []io.Reader{strings.NewReader(saved), iotest.OneByteReader(strings.NewReader(saved))} {
+				got, err := readAll(r, Options{Encoding: c.given})
+				require.EqualError(t, err, "line 3: the text is not valid "+c.name, "%q", saved)
+				require.ErrorIs(t, err, ErrEncoding)
+				require.Len(t, got, 1, "%q", saved)
+			}
+			if c.given == nil {
+				_, err := ReadFile(Stdin, strings.NewReader(saved))
+				require.ErrorContains(t, err, "standard input, line 3: the text is not valid "+c.name, "%q", saved)
+			}
+		}
+	}
+}
+
 func TestReadingGoesOnAfterABadLine(t *testing.T) {
 	for _, text := range []string{"1\n{\"a\":\n{}\n", "1\r\n{\"a\":\r\n{}", "1\nx y\n2", "1\n2 3\n4", "a,b\n1\n2,3", "a,b\n1,\"2\"x\n3,4", "a,b\n1,\xe9\n3,4"} {
 		reader := NewReader(strings.NewReader(text), Options{})
@@ -138,6 +184,13 @@ func TestReadingGoesOnAfterABadLine(t *testing.T) {
 		require.NoError(t, err, "%q", text)
 		require.Equal(t, 3, record.Line, "%q", text)
 	}
+}
+
+func TestADamagedHeaderCannotBeSkipped(t *testing.T) {
+	_, err := NewReader(strings.NewReader("a,\xe9\n1,2\n"), Options{}).Next()
+	fault, _ := errors.AsType[*LineError](err)
+	require.EqualError(t, fault, "line 1: the text is not valid UTF-8")
+	require.False(t, fault.Skippable)
 }
 
 func TestAnArrayOnOneLineMayExceedTheLimitOfARecord(t *testing.T) {
@@ -190,12 +243,9 @@ func TestARecordNeedsNoLaterInput(t *testing.T) {
 }
 
 func TestReadFileDecodesAndLimitsTheText(t *testing.T) {
-	text, err := ReadFile(Stdin, strings.NewReader(inUTF16("\ufeff名前: é\r\n", false)))
+	text, err := ReadFile(Stdin, strings.NewReader(inUTF16("\ufeff名前: é\uFFFD\r\n", false)))
 	require.NoError(t, err)
-	require.Equal(t, "名前: é\r\n", string(text))
-
-	_, err = ReadFile(Stdin, strings.NewReader("a\n\xe9\n"))
-	require.ErrorContains(t, err, "standard input, line 2")
+	require.Equal(t, "名前: é\uFFFD\r\n", string(text))
 
 	large := strings.Repeat("a", MaxBytes+1)
 	_, err = ReadFile(Stdin, strings.NewReader(large[1:]))
