@@ -11,9 +11,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/tidwall/gjson"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/pkg/client/instant"
 )
 
 const wrappedMembers = "a message has data, and may have partition, transactionId, headers, and delayMs or deliverAt"
@@ -144,7 +146,7 @@ func (m *message) unwrap(record json.RawMessage) (payload json.RawMessage, err e
 func isDelayed(m client.Outgoing) bool { return m.Delay > 0 || !m.DeliverAt.IsZero() }
 
 // readDelay reads the member delayMs or deliverAt.
-func (m *message) readDelay(member string, value gjson.Result) (err error) {
+func (m *message) readDelay(member string, value gjson.Result) error {
 	const longest = math.MaxInt64 / int64(time.Millisecond) // the broker's limit is lower
 	switch {
 	case value.Type == gjson.Null:
@@ -152,8 +154,9 @@ func (m *message) readDelay(member string, value gjson.Result) (err error) {
 	case m.timed:
 		return errors.New("a message can have delayMs or deliverAt, but not both")
 	case strings.EqualFold(spelling.Replace(member), "deliverAt"):
-		if m.DeliverAt, err = time.Parse(time.RFC3339, value.Str); err != nil {
-			return fmt.Errorf(`%q must be a time in RFC 3339, such as "2030-01-01T09:00:00Z"`, member)
+		var ok bool
+		if m.DeliverAt, ok = instant.Parse(value.String(), time.Now()); !ok {
+			return fmt.Errorf("%q must be %s", member, instant.Forms)
 		}
 	default:
 		millis, err := strconv.ParseInt(value.String(), 10, 64)
@@ -179,6 +182,9 @@ func withHeaders(common map[string]string, own gjson.Result) (map[string]string,
 		if value.Type != gjson.String {
 			return nil, fmt.Errorf("the header %q must be a string", key.Str)
 		}
+		if err := cmp.Or(checkEscapes(key), checkEscapes(value)); err != nil {
+			return nil, fmt.Errorf("the header %q: %w", key.Str, err)
+		}
 		headers[key.Str] = value.Str
 	}
 	return headers, nil
@@ -190,11 +196,22 @@ func name(member string, value gjson.Result) (string, error) {
 	case gjson.Null:
 		return "", nil
 	case gjson.String:
+		if err := checkEscapes(value); err != nil {
+			return "", fmt.Errorf("%q: %w", member, err)
+		}
 		return value.Str, nil
 	case gjson.JSON:
 		return "", fmt.Errorf("%q must be a string or a number, not an object or an array", member)
 	}
 	return value.Raw, nil
+}
+
+// checkEscapes rejects a string with a lone surrogate such as \ud800, which gjson reads as U+FFFD.
+func checkEscapes(text gjson.Result) error {
+	if !jsontext.Value(text.Raw).IsValid() {
+		return fmt.Errorf("%.40s has half of a surrogate pair, which is not a character", text.Raw)
+	}
+	return nil
 }
 
 // lookUp follows a path of names and indexes that are separated by dots. A name may itself contain

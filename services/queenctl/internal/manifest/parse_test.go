@@ -35,6 +35,8 @@ func TestMistakesAreLocatedAndExplained(t *testing.T) {
 		"name: a\n---\nname: b\nconfig:\n  leseTime: 1":    `document 2, line 5: unknown option "leseTime"; did you mean "leaseTime"?`,
 		"{\"name\":\"a\"}\n{\n\"nme\":1}":                  `document 2, line 3: unknown key "nme"; did you mean "name"?`,
 		"{\"name\":\"a\"}\n{\n\"name\" 1}":                 `document 2, line 3: invalid JSON`,
+		"{\n\"name\":\"a\\ud800\"}":                        `document 1, line 2: invalid JSON: invalid surrogate pair`,
+		"name: \"a\\ud800\"":                               `invalid Unicode character`,
 		"name: a\nconfig:\n\tttl: 1":                       `document 1, line 3: invalid YAML`,
 		"name: a\nleaseTime: 1":                            `put it below "config"`,
 		"name: a\nname: b":                                 `line 2: "name" is already in line 1`,

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/go-json-experiment/json/jsontext"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/queenmq/queen/services/queenctl/internal/credential"
@@ -69,16 +70,17 @@ func splitJSON(text []byte) ([]*yaml.Node, error) {
 	var roots []*yaml.Node
 	r := jsonReader{text: text, tokens: json.NewDecoder(bytes.NewReader(text)), line: 1}
 	r.tokens.UseNumber()
-	// A first pass over each value checks its syntax and limits its depth.
-	for values := json.NewDecoder(bytes.NewReader(text)); ; {
-		err := values.Decode(new(json.RawMessage))
+	// A first pass over each value checks its syntax, limits its depth, and rejects a lone surrogate such as \ud800,
+	// which encoding/json reads as U+FFFD. Repeated keys are reported later, with both lines.
+	for values := jsontext.NewDecoder(bytes.NewReader(text), jsontext.AllowDuplicateNames(true)); ; {
+		_, err := values.ReadValue()
 		if errors.Is(err, io.EOF) {
 			return roots, nil
 		}
 		if err != nil {
 			end := len(bytes.TrimSpace(text))
-			if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-				end = int(syntax.Offset) - 1
+			if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+				end, err = min(end, int(syntax.ByteOffset)), syntax.Err
 			}
 			return roots, fmt.Errorf("line %d: invalid JSON: %w", r.lineAt(end), err)
 		}

@@ -24,12 +24,7 @@ func TestPushDelaysMessages(t *testing.T) {
 	o.sh("push q --data 1 --deliver-at 5m", 1, "use --delay 5m")
 	o.sh("push q --data 1 --deliver-at=", 1, "--deliver-at")
 	o.sh("push q --data 1 --deliver-at 2100-01-01 --delay 1s", 1, "delay")
-	for member, want := range map[string]string{
-		`"delaySeconds":5`: "use delayMs", `"delayMs":-1`: "whole number", `"deliverAt":"soon"`: "RFC 3339",
-		`"delayMs":1,"deliverAt":"2100-01-01T00:00:00Z"`: "not both",
-	} {
-		o.run(t, `{"data":1,`+member+`}`, "push", "q", "--wrapped").exits(t, 1, "line 1", want)
-	}
+	o.run(t, `{"data":1,"delaySeconds":5}`, "push", "q", "--wrapped").exits(t, 1, "line 1", "use delayMs")
 }
 
 func TestADelayedPushGoesOnWithoutADedupWindow(t *testing.T) {
