@@ -21,8 +21,7 @@ const delimiters = ",;\t|"
 var (
 	errQuote = errors.New(`extraneous or missing " in a field; put the field in quotes, and double those inside it`)
 
-	// quotedPart does not start after a letter or a digit, where a quote is an inch mark.
-	quotedPart = regexp.MustCompile(`(^|[^\pL\d])("[^"]*")+`)
+	quotedPart = regexp.MustCompile(`"[^"]*"`)
 	// valuePattern matches what is usual in a row and rare as the name of a column: a text with digits and no
 	// letters, a time, a UUID, an address or a boolean.
 	valuePattern = regexp.MustCompile(`(?i)^(\PL*\d\PL*|\d{4}-\d\d-\d\d[t ]\d.*|[\da-f]{8}-[\da-f-]{27}|\S+@\S+\.\S+|\w+://\S+|true|false)$`)
@@ -35,9 +34,7 @@ type csvReader struct {
 	text      *lineReader
 	buffer    bufio.Reader // for encoding/csv, which would allocate one for each row
 	trimSpace bool
-	// quotedField matches a row in which a field starts with a quote.
-	quotedField *regexp.Regexp
-	header      row
+	header    row
 	// detected says that nothing but a delimiter in the first line has suggested so far that the text is CSV.
 	detected bool
 	// empty counts the rows without a value, of which firstEmpty is the first line.
@@ -61,12 +58,11 @@ func newCSVReader(text *lineReader, options Options, detected bool) (*csvReader,
 			return nil, err
 		}
 	}
-	unquoted := quotedPart.ReplaceAllString(string(text.peekLine()), `$1""`)
+	unquoted := quotedPart.ReplaceAllString(string(text.peekLine()), `""`)
 	c := &csvReader{Options: options, text: text, detected: detected}
 	c.Delimiter = cmp.Or(c.Delimiter, detectDelimiter(unquoted))
 	// The spaces after delimiters are layout if the header has them too, and otherwise data.
 	c.trimSpace = c.Delimiter != '\t' && c.Delimiter != ' ' && strings.Contains(unquoted, string(c.Delimiter)+" ")
-	c.quotedField = regexp.MustCompile(`(^|` + regexp.QuoteMeta(string(c.Delimiter)) + `)\s*"`)
 
 	var err error
 	if c.header, err = c.readRow(); err == nil {
@@ -141,9 +137,7 @@ func (c *csvReader) parseRow() (r row, err error) {
 	r.line = c.text.line + 1
 	text, err := c.text.appendLine(nil)
 	quotes := bytes.Count(text, []byte(`"`))
-	// LazyQuotes accepts 27" or JSON between tabs. In a quoted field, it would let an open quote hide later rows.
-	lazy := quotes > 0 && !c.quotedField.Match(text)
-	for err == nil && !lazy && quotes%2 == 1 {
+	for err == nil && quotes%2 == 1 {
 		before := len(text)
 		text, err = c.text.appendLine(text)
 		quotes += bytes.Count(text[before:], []byte(`"`))
@@ -159,7 +153,7 @@ func (c *csvReader) parseRow() (r row, err error) {
 	// encoding/csv drops the CR of each CRLF, also within a field.
 	c.buffer.Reset(strings.NewReader(strings.ReplaceAll(r.text, "\r\n", "\r\r\n")))
 	parser := csv.NewReader(&c.buffer)
-	parser.Comma, parser.TrimLeadingSpace, parser.LazyQuotes = c.Delimiter, c.trimSpace, lazy
+	parser.Comma, parser.TrimLeadingSpace = c.Delimiter, c.trimSpace
 	if r.fields, err = parser.Read(); errors.Is(err, csv.ErrQuote) || errors.Is(err, csv.ErrBareQuote) {
 		return r, errQuote
 	}

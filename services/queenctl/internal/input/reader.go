@@ -25,7 +25,7 @@ const (
 	CSV       Format = "csv"
 )
 
-// likelyLines is JSON Lines, unless the text starts with an array that spans lines.
+// likelyLines is JSON Lines, unless the text starts with an array that spans lines, which would become one payload.
 const likelyLines Format = "likely jsonl"
 
 // likelyArray is Detect, except that a single line that is an array holds the records, whatever its items are.

@@ -59,7 +59,6 @@ func TestEveryEncodingAndLineEndGivesTheSameRecords(t *testing.T) {
 		"a,b\n007,\"x\ny\"\n\n,\n<, z\n":                {`2 {"a":"007","b":"x\ny"}`, `6 {"a":"<","b":" z"}`},
 		"\na ;price, net;\n1;2,5;\n;;\n":                {`3 {"a":"1","price, net":"2,5"}`},
 		"a\tb\n\t2\n":                                   {`2 {"a":"","b":"2"}`},
-		"a,b\"\n27\" x,say \"hi\"\n5\",6\n":             {`2 {"a":"27\" x","b\"":"say \"hi\""}`, `3 {"a":"5\"","b\"":"6"}`},
 		"home,away\nAway,Home\n\"home\",away\n1,2":      {`2 {"home":"Away","away":"Home"}`, `3 {"home":"home","away":"away"}`, `4 {"home":"1","away":"2"}`},
 		"sep=§\na§b\n¢§2\n":                             {`3 {"a":"¢","b":"2"}`},
 		"\ta\tb\n\t1\t2\n":                              {`2 {"a":"1","b":"2"}`},
@@ -100,6 +99,7 @@ func TestAFaultNamesItsLine(t *testing.T) {
 		{text: inUTF16("1\n2", false), err: "UTF-16 without a byte order mark"},
 		{text: inUTF16("a,b\n1,2", true), options: Options{Format: CSV}, err: "UTF-16 without a byte order mark"},
 		{text: "hello\nworld\n", err: "line 1: not valid JSON"},
+		{text: "// a, b\n[1,2]\n", err: "line 1: not valid JSON"},
 		{text: "hello, world\n", err: "line 1: not valid JSON"},
 		{text: "\x1f\x8b\x08\x00", err: "compressed"},
 		{text: "[\n1,\n{\n\"a\" 1\n}]", before: 1, err: "line 4: item 2 of the array"},
@@ -111,6 +111,7 @@ func TestAFaultNamesItsLine(t *testing.T) {
 		{text: "a,b\n1,2\n3,\"x\n4,5\n", before: 1, err: "line 3: extraneous or missing"},
 		{text: "a,b\n1,\"x\n2,27\" y\n", err: "line 2: extraneous or missing"},
 		{text: "a,b\n\"1\",27\" x\n2,5\" y\n", err: "line 2: extraneous or missing"},
+		{text: "a,b\n1,27\" x\n", err: "line 2: extraneous or missing"},
 		{text: "a,b,c\n1, \"x,y\"\n", err: "line 2: extraneous or missing"},
 		{text: "log {\"a\":1,\"b\":2}\nlog {\"a\":3,\"b\":4}\n", err: "neither JSON nor a header"},
 		{text: "{}\r\n{\"a\":1\r\n{}\r\n", before: 1, err: "line 2: not valid JSON"},
@@ -254,19 +255,19 @@ func TestReadFileDecodesAndLimitsTheText(t *testing.T) {
 	require.ErrorContains(t, err, "more than 64 MiB")
 }
 
-func TestAFileNamedAsLinesMayHoldAnIndentedArray(t *testing.T) {
-	for text, want := range map[string][]string{"[1,2]\n": {"1 [1,2]"}, "[\n 1,\n 2\n]\n": {"2 1", "3 2"}} {
-		got, err := readAll(strings.NewReader(text), Options{Format: FormatOf("a.JSONL")})
+func TestAFilesNameDecidesWhatAnArrayIs(t *testing.T) {
+	for _, c := range []struct {
+		name, text string
+		want       []string
+	}{
+		{"a.JSONL", "[{},2]\n", []string{"1 [{},2]"}},
+		{"a.jsonl", "[\n 1,\n 2\n]\n", []string{"2 1", "3 2"}},
+		{"a.json", "[1,2]\n", []string{"1 1", "1 2"}},
+		{"a.json", "[1]\n[2]\n", []string{"1 [1]", "2 [2]"}},
+	} {
+		got, err := readAll(strings.NewReader(c.text), Options{Format: FormatOf(c.name)})
 		require.NoError(t, err)
-		require.Equal(t, want, got)
-	}
-}
-
-func TestAFileNamedJSONHoldsAnArrayOrLines(t *testing.T) {
-	for text, want := range map[string][]string{"[1,2]\n": {"1 1", "1 2"}, "[1]\n[2]\n": {"1 [1]", "2 [2]"}} {
-		got, err := readAll(strings.NewReader(text), Options{Format: FormatOf("a.json")})
-		require.NoError(t, err)
-		require.Equal(t, want, got)
+		require.Equal(t, c.want, got)
 	}
 }
 
