@@ -36,7 +36,7 @@ func TestListsInEveryFormat(t *testing.T) {
 		"yaml":              {"- name: 日本語\n  a:\n    \"n\": 12345678901234567891\n  more: 1.10\n- name: \"no\"\n", "[]\n"},
 		"jsonpath=.[0].a.n": {"12345678901234567891\n", ""},
 		"jsonpath=[*].name": {"日本語\nno\n", ""},
-		"jsonpath={$[-1]}":  {second + "\n", ""},
+		"jsonpath=[1]":      {second + "\n", ""},
 		`jsonpath=[0]["a"]`: {`{"n":12345678901234567891}` + "\n", ""},
 	} {
 		p, stdout, _ := newPrinter(t, Options{Format: format})
@@ -51,14 +51,14 @@ func TestListsInEveryFormat(t *testing.T) {
 }
 
 func TestWrongFormatsAreRejected(t *testing.T) {
-	for _, format := range []string{"xml", "json=a", "jsonpath", "jsonpath=", "jsonpath=.a[", "jsonpath=.a..b", "jsonpath=.a[x]"} {
+	for _, format := range []string{"xml", "json=a", "jsonpath", "jsonpath=", "jsonpath=.a[", "jsonpath=.a..b", "jsonpath=.a[x]", "jsonpath=.a[-1]", "jsonpath={.a}", "jsonpath=$.a"} {
 		_, err := New(nil, nil, Options{Format: format})
 		require.Error(t, err, format)
 	}
 }
 
 func TestAPathThatMatchesNothingIsAnError(t *testing.T) {
-	for _, path := range []string{".b", ".a[1]", ".a[-2]", ".a[0].b", "[0]"} {
+	for _, path := range []string{".b", ".a[1]", ".a[0].b", "[0]"} {
 		p, _, _ := newPrinter(t, Options{Format: "jsonpath=" + path})
 		require.ErrorIs(t, p.Object(json.RawMessage(`{"a":[1]}`)), ErrNoMatch, path)
 	}
