@@ -201,6 +201,16 @@ func TestAnArrayOnOneLineMayExceedTheLimitOfARecord(t *testing.T) {
 	require.Len(t, got, 3001)
 }
 
+// readCSV returns the records of a text, separated by spaces, and the warnings.
+func readCSV(t *testing.T, text string) (records string, warnings []string) {
+	t.Helper()
+	got, err := readAll(strings.NewReader(text), Options{Format: CSV, Warnf: func(format string, args ...any) {
+		warnings = append(warnings, fmt.Sprintf(format, args...))
+	}})
+	require.NoError(t, err, text)
+	return strings.Join(got, " "), warnings
+}
+
 func TestADoubtfulHeaderGetsOneWarning(t *testing.T) {
 	for text, want := range map[string]string{
 		"ann@example.com,Ann\nbob@example.com,Bob": `"ann@example.com" looks like a value`,
@@ -212,13 +222,24 @@ func TestADoubtfulHeaderGetsOneWarning(t *testing.T) {
 		"home,away\nAway,Home\n1,2":              "line 2 is pushed",
 		"#,address2,Q1 2026,@type,名前\n1,x,2,y,z": "",
 	} {
-		var warnings []string
-		_, err := readAll(strings.NewReader(text), Options{Format: CSV, Warnf: func(format string, args ...any) {
-			warnings = append(warnings, fmt.Sprintf(format, args...))
-		}})
-		require.NoError(t, err, text)
+		_, warnings := readCSV(t, text)
 		require.Len(t, warnings, min(len(want), 1), text)
 		require.Contains(t, strings.Join(warnings, ""), want)
+	}
+}
+
+func TestRowsKeepTheirValuesAndEmptyOnesAreCounted(t *testing.T) {
+	for _, c := range []struct{ text, records, warning string }{
+		{"a@example.com,A\nb@example.com,B\n", `2 {"a@example.com":"b@example.com","A":"B"}`, "looks like a value"},
+		{"a\r\n\"1\r\n2\n3\r\"\r\n", `2 {"a":"1\r\n2\n3\r"}`, ""},
+		{"Address 1,2024 sales\n12 Main St,7\n", `2 {"Address 1":"12 Main St","2024 sales":"7"}`, ""},
+		{"a,b\n\"\",\"\"\n\n\"\",\n", `2 {"a":"","b":""} 4 {"a":"","b":""}`, ""},
+		{"a\n1\n\n\"\"\n", `2 {"a":"1"} 4 {"a":""}`, "not pushed: 1, the first on line 3"},
+	} {
+		records, warnings := readCSV(t, c.text)
+		require.Equal(t, c.records, records)
+		require.Len(t, warnings, min(len(c.warning), 1), c.text)
+		require.Contains(t, strings.Join(warnings, ""), c.warning)
 	}
 }
 

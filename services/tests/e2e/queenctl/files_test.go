@@ -17,13 +17,7 @@ func TestPushKeepsOrQuestionsWhatAFileSays(t *testing.T) {
 	c := shared(t)
 	const wrapper = `{"queue":"q","partition":"a","transactionId":"t","offset":0,"data":1}`
 	for _, f := range []struct{ name, text, warning, stored string }{
-		{"no-header.csv", "a@example.com,A\nb@example.com,B\n", "looks like a value", `{"a@example.com":"b@example.com","A":"B"}`},
-		{"matches.csv", "home,away\nAway,Home\n3,4\n", "line 2 is pushed", `{"home":"Away","away":"Home"} {"home":"3","away":"4"}`},
-		{"line-ends.csv", "a\r\n\"1\r\n2\n3\r\"\r\n", "", `{"a":"1\r\n2\n3\r"}`},
-		{"numbered.csv", "Address 1,2024 sales\n12 Main St,7\n", "", `{"Address 1":"12 Main St","2024 sales":"7"}`},
 		{"empty-rows.csv", "a,b\n,\n1,2\n\n , \n", "not pushed: 2, the first on line 2", `{"a":"1","b":"2"}`},
-		{"empty-values.csv", "a,b\n\"\",\"\"\n\n\"\",\n", "", `{"a":"","b":""} {"a":"","b":""}`},
-		{"one-column.csv", "a\n1\n\n\"\"\n", "not pushed: 1, the first on line 3", `{"a":"1"} {"a":""}`},
 		{"export.jsonl", wrapper, "queenctl import", wrapper},
 		{"event.jsonl", `{"type":"paid","transactionId":"t","data":1}`, "", `{"type":"paid","transactionId":"t","data":1}`},
 	} {
