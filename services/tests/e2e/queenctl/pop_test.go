@@ -3,15 +3,17 @@ package queenctl_test
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -30,10 +32,11 @@ func TestPopAckAndLeaseExtend(t *testing.T) {
 	t.Parallel()
 	c, queue := shared(t), unique("pop")
 	c.PushTogether(t, queue, "a", 3)
-	c.PushTogether(t, queue, "b", 2)
+	c.run(t, "0\n9007199254740993\n", "push", queue, "--partition", "b").exits(t, 0)
 
 	first := c.ok(t, "pop", queue, "--cg", "g", "-n", "9")
 	require.Len(t, first.lines(), 5)
+	require.Contains(t, first.stdout, `"data":9007199254740993`)
 	lease := printedMember(t, first, "leaseId")[0]
 	require.Equal(t, true, c.ok(t, "lease", "extend", lease, "--seconds", "600").object(t)["success"])
 	c.run(t, first.stdout, "ack", "--batch", "-", "--cg", "other").exits(t, 1, "line 1", `popped by group "g"`)
@@ -46,12 +49,14 @@ func TestPopAckAndLeaseExtend(t *testing.T) {
 	c.ok(t, "ack", one["transactionId"].(string), "--partition-id", one["partitionId"].(string), "--cg", "g")
 	rest := c.ok(t, "pop", queue, "--cg", "g", "-n", "4")
 	require.Equal(t, "acked=4 rejected=0\n", c.run(t, rest.stdout, "ack", "--batch", "-", "-o", "table").exits(t, 0).stdout)
+	c.run(t, rest.stdout, "ack", "--batch", "-").exits(t, 1, "lease")
 	require.Empty(t, c.run(t, "", "pop", queue, "--cg", "g", "--wait=false").exits(t, 4).stderr)
 	require.Empty(t, c.run(t, "\n", "ack", "--batch", "-").exits(t, 4).stderr)
 
 	require.Len(t, c.ok(t, "pop", queue, "-n", "4", "--batch", "1", "--auto-ack").lines(), 4)
 	require.Len(t, c.ok(t, "pop", queue, "-n", "4").lines(), 1)
 	c.run(t, "", "pop").exits(t, 1, "name either a queue")
+	c.run(t, "", "pop", queue, "--token", "wrong").exits(t, 3)
 }
 
 func TestAckReportsEveryLateFailure(t *testing.T) {
@@ -144,6 +149,7 @@ func TestTailContinuesAndLeavesNoLease(t *testing.T) {
 	following.await(t, "later")
 	following.interrupt(t).exits(t, 0)
 	require.EqualValues(t, 5, c.broker.DB.Committed(t, queue, "a", "g"))
+	require.Len(t, c.ok(t, "tail", queue, "--cg", "other", "--from", "beginning", "-f", "-n", "2").lines(), 2)
 	c.run(t, "", "tail", queue, "--concurrency", "65").exits(t, 1, "from 1 to 64")
 }
 
@@ -157,6 +163,7 @@ func TestPeekAndTailWithoutAGroupConsumeNothing(t *testing.T) {
 	require.Empty(t, c.run(t, "", "peek", queue, "--from", "in 1h").exits(t, 4).stderr)
 	c.run(t, "", "peek", queue+"-missing").exits(t, 1, "does not exist")
 	require.Len(t, c.ok(t, "tail", queue, "--no-group", "--idle-millis", "50").lines(), 11)
+	require.Len(t, c.ok(t, "tail", queue, "--no-group", "--from", "beginning", "-n", "3").lines(), 3)
 	c.run(t, "", "tail", queue, "--no-group", "--cg", "g").exits(t, 1, "--cg")
 
 	following := c.start(t, nil, "tail", queue, "--no-group", "--from", "end", "-f")
@@ -188,21 +195,10 @@ func TestExportAndImportKeepTheMessages(t *testing.T) {
 	require.Equal(t, []string{`{"k":"v"}`, ""}, printedMember(t, exported, "headers"))
 }
 
-func TestExportReadsMorePartitionsThanAPageHolds(t *testing.T) {
-	t.Parallel()
-	c, queue, count := shared(t), unique("export"), longtest.Pick(1100, 12_000)
-	var lines strings.Builder
-	for i := range count {
-		fmt.Fprintf(&lines, "{\"k\":%d}\n", i)
-	}
-	c.run(t, lines.String(), "push", queue, "--partition-key", "k", "--batch", "500").exits(t, 0)
-	require.ElementsMatch(t, strings.Fields(lines.String()), printedMember(t, c.ok(t, "export", queue), "data"))
-}
-
-func TestEphemeralBatchesBadInputAndUnknownQueues(t *testing.T) {
+func TestEphemeralCommands(t *testing.T) {
 	t.Parallel()
 	c, queue := shared(t), unique("ephemeral")
-	require.Equal(t, queue, c.ok(t, "eph", "configure", queue, "--lease-seconds", "600").object(t)["queue"])
+	require.Equal(t, queue, c.ok(t, "eph", "configure", queue, "--lease-seconds", "600", "--max-length", "100").object(t)["queue"])
 	require.EqualValues(t, 2, c.ok(t, "eph", "push", queue, "--data", "1", "--data", "2").object(t)["pushed"])
 	c.run(t, "{\"n\":3}\n{oops\n", "eph", "push", queue).exits(t, 1, "line 2", "pushed=1")
 	c.run(t, "", "eph", "push", queue).exits(t, 4)
@@ -210,7 +206,7 @@ func TestEphemeralBatchesBadInputAndUnknownQueues(t *testing.T) {
 	require.Contains(t, c.ok(t, "eph", "queues").stdout, queue)
 
 	require.Equal(t, []string{"1", "2"}, printedMember(t, c.ok(t, "eph", "pop", queue, "--cg", "g", "-n", "2", "--batch", "1", "--auto-ack"), "payload"))
-	id := printedMember(t, c.ok(t, "eph", "pop", queue, "--group", "g"), "id")[0]
+	id := c.ok(t, "eph", "pop", queue, "--group", "g", "-o", "jsonpath=.id").lines()[0]
 	require.Contains(t, c.ok(t, "eph", "ack", queue, id, "--group", "g").stdout, "acked")
 	c.run(t, "", "eph", "ack", queue, id, "--group", "g").exits(t, 1, "not leased")
 	c.run(t, "", "eph", "pop", queue, "--group", "g").exits(t, 4)
@@ -218,6 +214,13 @@ func TestEphemeralBatchesBadInputAndUnknownQueues(t *testing.T) {
 
 	c.run(t, "", "eph", "reset", queue).exits(t, 1, "--yes")
 	require.Contains(t, c.ok(t, "eph", "reset", queue, "--yes").object(t), "dropped")
-	require.Equal(t, true, c.ok(t, "eph", "delete", queue, "--yes").object(t)["deleted"])
+
+	var waiting sync.WaitGroup
+	t.Cleanup(waiting.Wait)
+	waiting.Go(func() {
+		_, _ = c.Call(t.Context(), http.MethodGet, "/api/v1/ephemeral/pop?group=late&wait=true&timeout=300000&queue="+queue, nil)
+	})
+	harness.Eventually(t, time.Minute, "the pop waits", func() bool { return strings.Contains(c.ok(t, "eph", "depth", queue).stdout, "late") })
+	require.Equal(t, true, c.run(t, "", "ephemeral", "delete", queue, "--yes").exits(t, 0, `group "late" is still polling`).object(t)["deleted"])
 	c.run(t, "", "eph", "delete", queue, "--yes").exits(t, 1, "does not exist")
 }

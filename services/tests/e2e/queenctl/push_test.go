@@ -218,7 +218,7 @@ func TestPrintedMessagesCanBePushedAgain(t *testing.T) {
 		"dlq list orders", "dlq list orders -o ndjson",
 	} {
 		printed, queue := o.sh(line, 0).stdout, fmt.Sprint("copy", i)
-		o.run(t, printed, "push", queue, "--wrapped").exits(t, 0)
+		require.Empty(t, o.run(t, printed, "push", queue, "--wrapped").exits(t, 0).stderr, line)
 		require.Contains(t, printedMember(t, o.sh("export "+queue+" --partition a", 0), "data"), "2", line)
 	}
 }

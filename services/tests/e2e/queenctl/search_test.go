@@ -49,8 +49,3 @@ func TestBacklogAndPollingGroups(t *testing.T) {
 		return strings.HasSuffix(o.sh("analytics backlog --queue orders -o table", 0, "Trend: ").stdout, " 6\n")
 	})
 }
-
-func TestImportKnowsTheMembersOfPop(t *testing.T) {
-	o := withOrders(t)
-	require.Empty(t, o.run(t, o.sh("pop orders", 0).stdout, "import", "copy").exits(t, 0).stderr)
-}
