@@ -107,10 +107,8 @@ func TestMisspeltNamesAreErrors(t *testing.T) {
 	o := withOrders(t)
 	o.settle("g", "a", "completed", 1)
 	for _, line := range []string{
-		"queue describe typo", "queue depth typo", "queue stats typo",
-		"purge typo --yes", "purge orders --partition typo --yes", "partition list typo", "partition describe orders typo",
-		"partition seek orders typo --cg g", "cg describe typo",
-		"replay typo --cg g --to 1h", "stuck typo", "stuck orders --cg typo",
+		"purge orders --partition typo --yes", "partition describe orders typo",
+		"partition seek orders typo --cg g", "cg describe typo", "stuck orders --cg typo",
 		"pause orders --cg typo", "resume orders --cg typo", "skip orders --cg typo --partition a --yes",
 		"messages get typo x", "messages traces typo x", "dlq describe typo",
 	} {

@@ -2,10 +2,17 @@ package queenctl_test
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
+
+// applied applies the documents in a text, and returns their results with spaces between them.
+func (c *ctl) applied(t *testing.T, text string) string {
+	t.Helper()
+	return strings.Join(c.run(t, text, "apply", "-f", "-", "-o", "jsonpath=.documents[*].result").exits(t, 0).lines(), " ")
+}
 
 func TestApplyReportsAndReplacesOptions(t *testing.T) {
 	t.Parallel()

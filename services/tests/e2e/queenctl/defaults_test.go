@@ -65,24 +65,21 @@ func TestApplyAndExportUnderDefaults(t *testing.T) {
 - {name: bare}
 - {name: own, config: {retryLimit: 3, retryDelay: null, maxSize: 9, retentionEnabled: false}}
 - {kind: QueueDefaults, config: {namespace: shop, retryLimit: 8, retryDelay: 1000, maxSize: 5, maxSizeActive: false, retentionEnabled: true, retentionSeconds: 9999}}`
-	results := func(c *ctl, text string) string {
-		return strings.Join(c.run(t, text, "apply", "-f", "-", "-o", "jsonpath=.documents[*].result").exits(t, 0).lines(), " ")
-	}
-	require.Equal(t, "created created created", results(c, file))
-	require.Equal(t, "unchanged unchanged unchanged", results(c, file))
-	require.Equal(t, "unchanged", results(c, "name: bare"))
+	require.Equal(t, "created created created", c.applied(t, file))
+	require.Equal(t, "unchanged unchanged unchanged", c.applied(t, file))
+	require.Equal(t, "unchanged", c.applied(t, "name: bare"))
 	require.Subset(t, c.optionsOf(t, "bare"), map[string]any{"retryLimit": 8.0, "retryDelay": 1000.0, "maxSize": 0.0, "namespace": "shop"})
 
-	require.Equal(t, "created", results(plain, "name: plain"))
+	require.Equal(t, "created", plain.applied(t, "name: plain"))
 	for from, to := range map[*ctl]*ctl{c: plain, plain: c} {
 		for _, name := range map[*ctl][]string{c: {"bare", "own"}, plain: {"plain"}}[from] {
 			exported := from.ok(t, "queue", "export", name).stdout
-			require.Equal(t, "created", results(to, exported))
+			require.Equal(t, "created", to.applied(t, exported))
 			require.Equal(t, from.optionsOf(t, name), to.optionsOf(t, name))
-			require.Equal(t, "unchanged", results(from, exported))
+			require.Equal(t, "unchanged", from.applied(t, exported))
 		}
 	}
-	require.Equal(t, "changed changed", results(c, "[{name: bare}, {kind: QueueDefaults}]"))
+	require.Equal(t, "changed changed", c.applied(t, "[{name: bare}, {kind: QueueDefaults}]"))
 }
 
 func TestTheManualsExampleCanBeAppliedAgain(t *testing.T) {

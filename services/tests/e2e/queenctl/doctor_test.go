@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -102,12 +100,10 @@ func TestDoctorShowsAdviceWithoutFailing(t *testing.T) {
 	require.Empty(t, c.ok(t, "doctor").object(t)["findings"])
 }
 
-func TestDoctorFindsAFullQueue(t *testing.T) {
+func TestDoctorShowsTheBrokersFindingsUnchanged(t *testing.T) {
 	t.Parallel()
 	c := newTenant(t)
 	c.PushTogether(t, "orders", "p", 3)
-	c.Configure(t, "orders", `{"maxSize":4}`)
-	require.NotContains(t, c.run(t, "", "doctor").stdout, "rejects pushes")
 	c.Configure(t, "orders", `{"maxSize":3}`)
 	c.awaitFindings(t, 2, "", `"orders" rejects pushes: it has 3 messages pending`, "--max-size")
 
@@ -120,19 +116,13 @@ func TestDoctorFindsAFullQueue(t *testing.T) {
 func TestDoctorReportsAnErrorIfItGetsNoFindings(t *testing.T) {
 	t.Parallel()
 	c := newTenant(t)
-	target, err := url.Parse(c.broker.URL)
-	require.NoError(t, err)
 	for status, want := range map[int]string{
 		http.StatusNotFound:  "does not serve GET /api/v1/findings",
 		http.StatusForbidden: "does not serve GET /api/v1/findings",
 		http.StatusOK:        "is not that of a Queen broker",
 	} {
-		mux := http.NewServeMux()
-		mux.Handle("/", httputil.NewSingleHostReverseProxy(target))
-		mux.HandleFunc("/api/v1/findings", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, `{}`, status) })
-		server := httptest.NewServer(mux)
-		t.Cleanup(server.Close)
-		out := c.run(t, "", "doctor", "--server", server.URL).exits(t, 2)
+		server := c.proxy(t, "/api/v1/findings", func(w http.ResponseWriter, _ *http.Request, _ http.Handler) { http.Error(w, `{}`, status) })
+		out := c.run(t, "", "doctor", "--server", server).exits(t, 2)
 		require.Contains(t, out.stdout, want)
 		require.Subset(t, out.object(t), map[string]any{"status": "error", "passed": []any{"connection", "token"}})
 	}

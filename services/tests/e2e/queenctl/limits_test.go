@@ -1,7 +1,6 @@
 package queenctl_test
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -22,24 +21,21 @@ func TestLimitsAreSetShownAndDeleted(t *testing.T) {
 func TestLimitsAreAppliedAndExported(t *testing.T) {
 	t.Parallel()
 	c, other := newTenant(t), newTenant(t)
-	results := func(c *ctl, text string) string {
-		return strings.Join(c.run(t, text, "apply", "-f", "-", "-o", "jsonpath=.documents[*].result").exits(t, 0).lines(), " ")
-	}
 	limits := func(c *ctl) map[string]any {
 		return c.Get(t, "/api/v1/consumer-groups/crm/queues/calls/limits").Object(t)
 	}
 	const group = "kind: ConsumerGroup, name: crm, queue: calls"
 	const file = "[{name: calls}, {" + group + ", limits: {ratePerSecond: 2.5, partition_rate_per_second: 1, partitionBurst: 4}}]"
-	require.Equal(t, "created changed", results(c, file))
-	require.Equal(t, "unchanged unchanged", results(c, file))
-	require.Equal(t, "created changed", results(other, c.ok(t, "queue", "export").stdout))
+	require.Equal(t, "created changed", c.applied(t, file))
+	require.Equal(t, "unchanged unchanged", c.applied(t, file))
+	require.Equal(t, "created changed", other.applied(t, c.ok(t, "queue", "export").stdout))
 	require.Equal(t, limits(c), limits(other))
 	require.NotContains(t, c.ok(t, "queue", "export").stdout, " burst:", "a default follows its rate")
 
 	c.PushTogether(t, "calls", "p", 2)
-	require.Equal(t, "created", results(c, "{"+group+", start-at: end}"), "a limit alone is no position")
+	require.Equal(t, "created", c.applied(t, "{"+group+", start-at: end}"), "a limit alone is no position")
 	require.Subset(t, limits(c), map[string]any{"burst": 2.0, "partitionBurst": 4.0})
-	require.Equal(t, "changed", results(c, "{"+group+", limits: {}}"))
+	require.Equal(t, "changed", c.applied(t, "{"+group+", limits: {}}"))
 	require.Nil(t, limits(c)["burst"])
 
 	for mistake, text := range map[string]string{
@@ -52,15 +48,12 @@ func TestLimitsAreAppliedAndExported(t *testing.T) {
 func TestWeightsAreConfiguredExportedAndApplied(t *testing.T) {
 	t.Parallel()
 	c, other := newTenant(t), newTenant(t)
-	result := func(c *ctl, text string) string {
-		return c.run(t, text, "apply", "-f", "-", "-o", "jsonpath=.documents[*].result").exits(t, 0).lines()[0]
-	}
 	c.ok(t, "queue", "configure", "jobs", "--fairness-separator", "/", "--fairness-weights", "vip=10, 7=2")
 	require.Subset(t, c.optionsOf(t, "jobs"), map[string]any{"fairnessSeparator": "/", "fairnessWeights": map[string]any{"vip": 10.0, "7": 2.0}})
-	require.Equal(t, "unchanged", result(c, "{name: jobs, config: {leaseTime: 300, fairnessSeparator: /, fairnessWeights: {7: 2, vip: 10}}}"))
-	require.Equal(t, "created", result(other, c.ok(t, "queue", "export").stdout))
+	require.Equal(t, "unchanged", c.applied(t, "{name: jobs, config: {leaseTime: 300, fairnessSeparator: /, fairnessWeights: {7: 2, vip: 10}}}"))
+	require.Equal(t, "created", other.applied(t, c.ok(t, "queue", "export").stdout))
 	require.Equal(t, c.optionsOf(t, "jobs"), other.optionsOf(t, "jobs"))
-	require.Equal(t, "changed", result(c, "{name: jobs, config: {fairnessSeparator: /, fairnessWeights: {vip: 10}}}"))
+	require.Equal(t, "changed", c.applied(t, "{name: jobs, config: {fairnessSeparator: /, fairnessWeights: {vip: 10}}}"))
 	require.Contains(t, c.run(t, "{name: jobs, config: {fairnessWeights: {vip: 0}}}", "apply", "-f", "-").exits(t, 1).stderr, "from 1 to 1000")
 	require.Contains(t, c.run(t, "", "queue", "configure", "jobs", "--fairness-weights", "vip").exits(t, 1).stderr, "vip=10")
 

@@ -2,9 +2,6 @@ package queenctl_test
 
 import (
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"testing"
 
@@ -97,7 +94,8 @@ func TestACommandThatNamesAMissingQueueFailsAndCreatesNone(t *testing.T) {
 		`webhook list Q,webhook get Q g,webhook export Q,webhook test Q g,webhook delete Q g --yes,`+
 		`ephemeral pop Q,ephemeral ack Q 1,ephemeral depth Q,ephemeral reset Q --yes,ephemeral delete Q --yes`, ",") {
 		t.Run(line, func(t *testing.T) {
-			o.run(t, "", strings.Fields(strings.ReplaceAll(line, "Q", "odrers"))...).exits(t, 1, `queue "odrers" does not exist`)
+			r := o.run(t, "", strings.Fields(strings.ReplaceAll(line, "Q", "odrers"))...).exits(t, 1, `queue "odrers" does not exist`)
+			require.Empty(t, r.stdout)
 		})
 	}
 	o.column("queue list", "name", "orders")
@@ -124,19 +122,16 @@ func TestAQueueWhoseFirstMessageIsOnItsWayIsNotCalledMissing(t *testing.T) {
 func TestAQueueIsNotCalledMissingIfALookupFailed(t *testing.T) {
 	t.Parallel()
 	o := orders{ownBroker(t), t}
-	target, err := url.Parse(o.broker.URL)
-	require.NoError(t, err)
 	for _, list := range []string{"timers", "schedules", "staging"} {
 		for status, want := range map[int]string{http.StatusForbidden: "does not exist", http.StatusInternalServerError: "lookup failed"} {
-			proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			server := o.proxy(t, "/api/", func(w http.ResponseWriter, r *http.Request, broker http.Handler) {
 				if strings.Contains(r.URL.Path, list) {
 					http.Error(w, `{"error":"lookup failed"}`, status)
 					return
 				}
-				httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
-			}))
-			t.Cleanup(proxy.Close)
-			require.Contains(t, o.run(t, "", "pop", "unknown", "--server", proxy.URL).stderr, want, list)
+				broker.ServeHTTP(w, r)
+			})
+			require.Contains(t, o.run(t, "", "pop", "unknown", "--server", server).stderr, want, list)
 		}
 	}
 }
