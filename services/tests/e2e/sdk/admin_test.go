@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"net/http"
 	"slices"
 	"testing"
 	"time"
@@ -141,8 +140,10 @@ func TestQueueIsListedPurgedAndDeleted(t *testing.T) {
 	purged, err := a.Purge(ctx, a.queue, client.PurgeOptions{DryRun: true})
 	require.NoError(t, err)
 	assert.EqualValues(t, 5, purged.Deleted.Messages)
-	_, err = a.Purge(ctx, a.queue, client.PurgeOptions{Partition: "a/b"})
+	a.settle("g", "a/b", 1, client.AckDeadLetter)
+	purged, err = a.Purge(ctx, a.queue, client.PurgeOptions{Partition: "a/b", DeadLetters: true, Traces: true})
 	require.NoError(t, err)
+	assert.Equal(t, []int64{3, 1}, []int64{purged.Deleted.Messages, purged.Deleted.DeadLetters})
 	assert.EqualValues(t, 2, a.pending(""))
 
 	for _, existed := range []bool{true, false} {
@@ -232,25 +233,10 @@ func TestGroupIsSoughtAndDeleted(t *testing.T) {
 	require.ErrorIs(t, err, client.ErrNotFound)
 }
 
-func TestHaltedPartitionIsSkippedOnce(t *testing.T) {
+func TestPartitionIsPausedAndResumed(t *testing.T) {
 	a, ctx := administer(t), t.Context()
-	_, err := a.ConfigureQueue(ctx, a.queue, client.QueueOptions{RetryLimit: new(0), OnExhausted: new("halt")})
-	require.NoError(t, err)
-	a.fill("p", 3)
-	a.settle("g", "p", 1, client.AckFailed)
+	a.fill("p", 1)
 	scope := client.Scope{Queue: a.queue, Group: "g", Partition: "p"}
-
-	stuck := listed(t, a.Stuck(ctx, scope, "halted"))
-	require.Len(t, stuck, 1)
-	assert.Equal(t, "cannot handle m0", stuck[0].LastError)
-	skipped, err := a.Skip(ctx, scope, *stuck[0].Offset)
-	require.NoError(t, err)
-	assert.True(t, skipped.DeadLettered)
-	_, err = a.Skip(ctx, scope, *stuck[0].Offset)
-	var failure *client.Error
-	require.ErrorAs(t, err, &failure)
-	assert.Equal(t, http.StatusConflict, failure.StatusCode)
-
 	until := time.Now().Add(time.Hour).Truncate(time.Second)
 	paused, err := a.Pause(ctx, scope, until)
 	require.NoError(t, err)

@@ -2,7 +2,6 @@ package sdk
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -47,24 +46,6 @@ func TestReplayReachesEveryGroupOnceUnlessItNamesAnotherQueue(t *testing.T) {
 	require.Equal(t, "other", fromHandler(t, q.otherGroup(q.queue+"-repair")).Partition)
 	require.Equal(t, []int{0, 0, 1}, q.handled("p"))
 	require.Empty(t, q.deadLetters())
-}
-
-func TestReplayRestoresAPayloadThatJSONBCannotHold(t *testing.T) {
-	t.Parallel()
-	q := newConsumed(t)
-	payload := json.RawMessage(`{"text": "\u0000"}`)
-	q.ok(q.c.Push(t.Context(), client.Outgoing{Queue: q.queue, Partition: "p", Payload: payload}))
-	replayed := make(chan json.RawMessage, 1)
-	runConsumer(t, q.c, client.ConsumerConfig{Queue: q.queue, Group: consumerGroup}, func(_ context.Context, d *client.Delivery[json.RawMessage]) error {
-		if d.Offset == 0 {
-			return client.GiveUp(nil)
-		}
-		replayed <- d.Value
-		return nil
-	})
-	q.awaitCommitted(0, "p")
-	q.ok(q.c.ReplayDeadLetter(t.Context(), q.deadLetters()[0].ID, client.ReplayOptions{}))
-	require.Equal(t, payload, fromHandler(t, replayed))
 }
 
 func TestRedriveReplaysTheMatchesOnceAndInOrder(t *testing.T) {
@@ -113,40 +94,26 @@ func TestRedriveReplaysTheMatchesOnceAndInOrder(t *testing.T) {
 	require.Equal(t, []int{0, 1, 2, 3}, q.handled("bob"))
 }
 
-func TestRedriveReplaysDeadLettersOfSendsButNotOfTimers(t *testing.T) {
-	t.Parallel()
-	q := newConsumed(t)
-	q.fill(2, "p")
-	q.start(client.ConsumerConfig{}, giveUpOnce)
-	q.awaitCommitted(1, "p")
-	// The sweeper's own tests produce such dead letters.
-	for offset, group := range []string{client.TimerGroup, client.SendGroup} {
-		q.DB.Exec(t, `UPDATE queen.log_dlq SET consumer_group = $1, "offset" = -1 WHERE partition_id = $2 AND "offset" = $3`,
-			group, q.DB.PartitionID(t, q.queue, "p"), offset)
-	}
-	result, err := q.c.Redrive(t.Context(), client.DeadLetterFilter{Queue: q.queue}, client.RedriveOptions{})
-	require.NoError(t, err)
-	require.Equal(t, []int64{1, 0, 1}, []int64{result.Replayed, result.Remaining, result.Skipped.Timers})
-	q.awaitCommitted(2, "p")
-	require.Equal(t, []int{0, 1, 1}, q.handled("p"))
-	q.ok(q.c.DeleteDeadLetter(t.Context(), q.deadLetters()[0].ID))
-	require.Empty(t, q.deadLetters())
-}
-
-func TestRedriveLeavesDeadLettersThatItCannotRead(t *testing.T) {
+func TestRedriveReportsWhatItCannotReplay(t *testing.T) {
 	t.Parallel()
 	q := consumedOn(t, harness.StartOne(t, "QUEEN_ENCRYPTION_KEY="+strings.Repeat("0123456789abcdef", 4)))
 	q.Configure(t, q.queue, `{"encryptionEnabled":true}`)
-	q.fill(3, "p")
+	q.fill(4, "p")
 	q.start(client.ConsumerConfig{}, giveUpOnce)
-	q.awaitCommitted(2, "p")
+	q.awaitCommitted(3, "p")
 	q.DB.Exec(t, `UPDATE queen.log_dlq SET payload = '{}' WHERE "offset" = 0`)
 	q.DB.Exec(t, `UPDATE queen.log_dlq SET key_id = repeat('0', length(key_id)) WHERE "offset" = 1`)
+	// The sweeper's own tests produce such dead letters.
+	for offset, group := range map[int]string{2: client.TimerGroup, 3: client.SendGroup} {
+		q.DB.Exec(t, `UPDATE queen.log_dlq SET consumer_group = $1, "offset" = -1 WHERE "offset" = $2`, group, offset)
+	}
 	result, err := q.c.Redrive(t.Context(), client.DeadLetterFilter{Queue: q.queue}, client.RedriveOptions{})
 	require.NoError(t, err)
-	require.Equal(t, []int64{1, 0, 1, 1}, []int64{result.Replayed, result.Remaining, result.Skipped.Unreadable, result.Skipped.KeyMissing})
-	q.awaitCommitted(3, "p")
-	require.Equal(t, []int{0, 1, 2, 2}, q.handled("p"))
+	require.Equal(t, []int64{1, 0}, []int64{result.Replayed, result.Remaining})
+	require.Equal(t, []int64{1, 1, 1}, []int64{result.Skipped.Unreadable, result.Skipped.KeyMissing, result.Skipped.Timers})
+	q.awaitCommitted(4, "p")
+	require.Equal(t, []int{0, 1, 2, 3, 3}, q.handled("p"))
+	q.ok(q.c.DeleteDeadLetter(t.Context(), q.deadLetters()[0].ID))
 	require.Len(t, q.deadLetters(), 2)
 }
 

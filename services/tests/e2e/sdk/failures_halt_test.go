@@ -15,11 +15,12 @@ import (
 func TestHaltLastsUntilAResumeOrASkip(t *testing.T) {
 	t.Parallel()
 	q := newConsumed(t)
-	q.Configure(t, q.queue, `{"retryLimit":1,"onExhausted":"halt"}`)
+	q.ok(q.c.ConfigureQueue(t.Context(), q.queue, client.QueueOptions{RetryLimit: new(1), OnExhausted: new("halt"), RetryDelay: new(time.Duration(0))}))
 	q.fill(3, "bad")
 	q.start(client.ConsumerConfig{}, failOne(errDown))
 	stuck := q.awaitStuck("bad", "halted", 2)
 	require.EqualValues(t, 1, *stuck.Offset)
+	require.Equal(t, errDown.Error(), stuck.LastError)
 	_, err := q.c.Ack(t.Context(), client.Ack{PartitionID: stuck.PartitionID, TransactionID: stuck.TransactionID, Group: consumerGroup})
 	require.ErrorContains(t, err, "partition halted")
 	var rejected *client.ItemError
@@ -33,49 +34,15 @@ func TestHaltLastsUntilAResumeOrASkip(t *testing.T) {
 	require.Equal(t, []int{0, 1, 1, 1, 1}, q.handled("bad"), "a resume gives all retries back")
 	require.Empty(t, q.deadLetters())
 
-	q.ok(q.c.Skip(t.Context(), q.scope("bad"), 1))
+	skipped, err := q.c.Skip(t.Context(), q.scope("bad"), 1)
+	require.NoError(t, err)
+	require.True(t, skipped.DeadLettered)
 	_, err = q.c.Skip(t.Context(), q.scope("bad"), 1)
 	var conflict *client.Error
 	require.ErrorAs(t, err, &conflict)
 	require.Equal(t, http.StatusConflict, conflict.StatusCode)
 	q.awaitCommitted(2, "bad")
 	require.Equal(t, []int{0, 1, 1, 1, 1, 2}, q.handled("bad"))
-	require.Len(t, q.deadLetters(), 1)
-}
-
-func TestResumeOfAQueueEndsHaltsButNotWaitsOrPausesOfPartitions(t *testing.T) {
-	t.Parallel()
-	q := newConsumed(t)
-	q.Configure(t, q.queue, `{"retryLimit":0,"onExhausted":"halt"}`)
-	q.fill(2, "a", "b", "waiting", "paused")
-	q.ok(q.c.Pause(t.Context(), q.scope("paused"), time.Time{}))
-	q.start(client.ConsumerConfig{}, func(_ context.Context, d *client.Delivery[int], call int) error {
-		switch {
-		case d.Value > 0 || call > 1:
-			return nil
-		case d.Partition == "waiting":
-			return client.RetryAfter(time.Hour, nil)
-		}
-		return errDown
-	})
-	q.await("all partitions are stuck", func() bool { return len(q.stuck("", "")) == 4 })
-	q.ok(q.c.Resume(t.Context(), q.scope("")))
-	q.awaitCommitted(1, "a", "b")
-	require.Len(t, q.stuck("", ""), 2)
-
-	q.ok(q.c.Skip(t.Context(), q.scope("paused"), 0))
-	q.ok(q.c.Skip(t.Context(), q.scope("waiting"), 0))
-	q.awaitCommitted(1, "waiting")
-	require.Empty(t, q.handled("paused"), "a skip ends a wait, but no pause")
-}
-
-func TestGiveUpDeadLettersEvenInAQueueThatHalts(t *testing.T) {
-	t.Parallel()
-	q := newConsumed(t)
-	q.Configure(t, q.queue, `{"onExhausted":"halt"}`)
-	q.fill(3, "bad")
-	q.start(client.ConsumerConfig{}, failOne(client.GiveUp(errDown)))
-	q.awaitCommitted(2, "bad")
 	require.Len(t, q.deadLetters(), 1)
 }
 

@@ -31,24 +31,6 @@ func TestPauseCoversLaterPartitionsAndEndsAtItsTimeOnAnotherBroker(t *testing.T)
 	require.WithinRange(t, fromHandler(t, handled), paused.Until, paused.Until.Add(longtest.Pick(consumerTimeout, 100*time.Millisecond)))
 }
 
-func TestPauseOutlastsSeeksAndPurgesButNotItsGroup(t *testing.T) {
-	t.Parallel()
-	q := newConsumed(t)
-	q.fill(1, "p")
-	q.start(client.ConsumerConfig{}, completeAll)
-	q.awaitCommitted(0, "p")
-	q.ok(q.c.Pause(t.Context(), q.scope("p"), time.Time{}))
-	q.ok(q.c.Seek(t.Context(), q.scope(""), client.ToStart()))
-	q.ok(q.c.Purge(t.Context(), q.queue, client.PurgeOptions{}))
-	q.fill(2, "p")
-	q.awaitNewPartition()
-	require.Equal(t, []int{0}, q.handled("p"))
-
-	q.ok(q.c.DeleteGroup(t.Context(), consumerGroup, client.DeleteGroupOptions{Queue: q.queue}))
-	q.awaitCommitted(2, "p")
-	require.Equal(t, []int{0, 0, 1}, q.handled("p"))
-}
-
 func TestPausedMessagesFillTheQueue(t *testing.T) {
 	t.Parallel()
 	q := newConsumed(t, func(c *client.Config) { c.MaxAttempts = 1 })

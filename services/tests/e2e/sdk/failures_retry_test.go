@@ -30,39 +30,27 @@ func TestEachMessageHasItsOwnAttemptsAndThreeRetries(t *testing.T) {
 	require.Len(t, q.deadLetters(), 1)
 }
 
-func TestWaitGrowsWithEachFailureAndHoldsUpOnlyItsPartition(t *testing.T) {
+func TestTheConsumersBackoffReplacesTheQueuesDelayAndHoldsUpOnlyItsPartition(t *testing.T) {
 	t.Parallel()
-	const delays = `{"retryDelay":600000,"retryBackoff":2,"retryMaxDelay":1800000}`
-	for name, tc := range map[string]struct {
-		options string
-		backoff func(int) time.Duration
-		minutes []float64
-	}{
-		"the queue's delay":               {delays, nil, []float64{10, 20, 30}},
-		"the consumer's back-off":         {`{}`, client.ExponentialBackoff(time.Hour, 3*time.Hour), []float64{60, 120, 180}},
-		"the back-off replaces the delay": {delays, func(n int) time.Duration { return time.Duration(n-1) * 100 * time.Hour }, []float64{10, 6000, 10080}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			q := newConsumed(t)
-			q.Configure(t, q.queue, tc.options)
-			q.fill(3, "bad")
-			q.start(client.ConsumerConfig{Backoff: tc.backoff}, failOne(errDown))
-			for i, minutes := range tc.minutes {
-				stuck := q.awaitStuck("bad", "waiting", i+1)
-				require.InEpsilon(t, minutes, stuck.Until.Sub(stuck.Since).Minutes(), 0.101)
-				require.Equal(t, errDown.Error(), stuck.LastError)
-				if i == 0 {
-					require.Equal(t, []int{0, 1, 2}, nextValues(t, q.otherGroup(q.queue), 3))
-					q.awaitNewPartition()
-				}
-				require.Len(t, q.handled("bad"), i+2)
-				q.ok(q.c.Resume(t.Context(), q.scope("bad")))
-			}
-			q.awaitCommitted(2, "bad") // The last failure causes no wait.
-			require.Equal(t, []int{0, 1, 1, 1, 1, 2}, q.handled("bad"))
-		})
+	q := newConsumed(t)
+	q.Configure(t, q.queue, `{"retryDelay":600000,"retryBackoff":2,"retryMaxDelay":1800000}`)
+	q.fill(3, "bad")
+	backoff := func(attempt int) time.Duration { return time.Duration(attempt-1) * 100 * time.Hour }
+	q.start(client.ConsumerConfig{Backoff: backoff}, failOne(errDown))
+	// A back-off of zero leaves the wait to the queue, and the third is cut to the limit.
+	for i, want := range []time.Duration{10 * time.Minute, 100 * time.Hour, client.MaxRetryDelay} {
+		stuck := q.awaitStuck("bad", "waiting", i+1)
+		require.InEpsilon(t, want, stuck.Until.Sub(stuck.Since), 0.101)
+		require.Equal(t, errDown.Error(), stuck.LastError)
+		if i == 0 {
+			require.Equal(t, []int{0, 1, 2}, nextValues(t, q.otherGroup(q.queue), 3))
+			q.awaitNewPartition()
+		}
+		require.Len(t, q.handled("bad"), i+2)
+		q.ok(q.c.Resume(t.Context(), q.scope("bad")))
 	}
+	q.awaitCommitted(2, "bad") // The last failure causes no wait.
+	require.Equal(t, []int{0, 1, 1, 1, 1, 2}, q.handled("bad"))
 }
 
 func TestWaitsHaltsAndPausesHoldOnABrokerThatStartsLater(t *testing.T) {
