@@ -147,14 +147,6 @@ func TestBlockedRetentionRaisesAnAlert(t *testing.T) {
 	harness.Eventually(t, soon, "a cycle is made", func() bool { return len(i.eval(i.alerts["QueenRetentionMissing"])) == 0 })
 }
 
-func TestStoppedSweeperRaisesAnAlert(t *testing.T) {
-	t.Parallel()
-	i := install(t)
-	i.awaitCalm(t)
-	i.sweeper.Kill()
-	i.awaitAlert(t, "QueenSweeperDown", "QueenMeshSplit")
-}
-
 func TestExhaustedPoolRaisesAnAlert(t *testing.T) {
 	t.Parallel()
 	longtest.Skip(t)

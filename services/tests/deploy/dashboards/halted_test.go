@@ -43,7 +43,7 @@ func TestHaltedPartitions(t *testing.T) {
 	halt := func() { i.AckOK(t, "billing", i.PopPartition(t, "orders", "customer-7", group).Acks("failed")...) }
 	halt()
 	require.Len(t, i.Pop(t, "orders", group+"&batch=1&wait=true").Messages, 1) // a leased partition is work too
-	i.maintainer.Restart(t)                                                    // it reads the groups at its start, and then only every 30 seconds
+	i.pollGroups(t)
 	i.awaitAlert(t, "QueenPartitionsHalted")
 
 	depth := trigger(t, "depth.yaml", "metrics-api")

@@ -29,7 +29,7 @@ func install(t *testing.T, brokerEnv ...string) *installation {
 	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1, SQS: true, Env: brokerEnv})
 	i := &installation{
 		Broker: inst.Broker, sweeper: inst.Sweepers[0], alerts: map[string]string{},
-		maintainer: harness.StartMaintainer(t, inst.DB, "STATS_INTERVAL_MS=1000", "RETENTION_INTERVAL=1000"),
+		maintainer: startMaintainer(t, inst.DB),
 	}
 	for name, rule := range readAlerts(t) {
 		i.alerts[name] = rule.Expr
@@ -39,6 +39,17 @@ func install(t *testing.T, brokerEnv ...string) *installation {
 		target{"queen-maintainer", "maintainer", i.maintainer.URL + "/metrics"},
 		target{"queen-sweeper", "sweeper", i.sweeper.URL + "/metrics"})
 	return i
+}
+
+// pollGroups adds a maintainer, because one reads the groups at its start, and then only every 30 seconds.
+func (i *installation) pollGroups(t *testing.T) {
+	t.Helper()
+	i.watch(target{"queen-maintainer", "second", startMaintainer(t, i.DB).URL + "/metrics"})
+}
+
+func startMaintainer(t *testing.T, db *harness.Database) *harness.Maintainer {
+	t.Helper()
+	return harness.StartMaintainer(t, db, "STATS_INTERVAL_MS=1000", "RETENTION_INTERVAL=1000")
 }
 
 // awaitCalm waits until every alert can be evaluated, and requires that none fires.

@@ -31,6 +31,7 @@ func TestEveryQueryReturnsData(t *testing.T) {
 	i.everything(t)
 	i.awaitCalm(t)
 	i.everything(t)
+	i.pollGroups(t)
 	harness.Eventually(t, soon, "the collectors have flushed and the statistics are made", func() bool {
 		return len(i.eval(`queen_queue_pending_messages`)) > 0 && len(i.eval(`queen_consumer_group_lag_messages`)) > 0 &&
 			len(i.eval(`rate(queen_process_push_messages_total[1m]) > 0`)) > 0 && len(i.eval(`rate(queen_webhook_attempt_duration_seconds_count[1m])`)) > 0 &&

@@ -7,11 +7,12 @@ import (
 )
 
 // Brokers report the work that waits while no sweeper runs.
-func TestWaitingStagedMessagesAndSchedulesRaiseAlerts(t *testing.T) {
+func TestAStoppedSweeperAndItsWaitingWorkRaiseAlerts(t *testing.T) {
 	t.Parallel()
 	i := install(t)
 	i.awaitCalm(t)
 	i.sweeper.Kill()
+	i.awaitAlert(t, "QueenSweeperDown", "QueenMeshSplit")
 
 	i.DB.Exec(t, `INSERT INTO queen.log_staged (created_at, shard, tenant_id, message_id, queue, "partition", payload)
 		VALUES (now() - INTERVAL '1 minute', queen.log_staged_shard_v1('orders', 'p'), $1, gen_random_uuid(), 'orders', 'p', '1')`, harness.Tenant())

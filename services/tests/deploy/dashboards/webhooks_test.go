@@ -62,6 +62,7 @@ func TestWebhookAlerts(t *testing.T) {
 	firing := func() bool { return len(i.eval(fmt.Sprintf(alerted, i.alerts["QueenWebhookFailing"]))) > 0 }
 	harness.Eventually(t, soon, "the second webhook fails", firing)
 	require.Equal(t, http.StatusOK, i.Post(t, "/api/v1/consumer-groups/billing/queues/skipped/seek", `{"toEnd":true}`).Status)
+	i.pollGroups(t)
 	harness.Eventually(t, soon, "a webhook without messages raises no alert", func() bool { return !firing() })
 	require.NotEmpty(t, i.eval(`queen_webhook_failing{queue="skipped"}`))
 
