@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,14 +32,34 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Main(m))
 }
 
-func TestScenarios(t *testing.T) {
-	t.Parallel()
-	for sdk, command := range map[string][]string{
+// adapters returns the command of each SDK's adapter.
+func adapters(t *testing.T) map[string][]string {
+	t.Helper()
+	return map[string][]string{
 		"go":         {os.Args[0], goAdapterArgument},
 		"typescript": {"node", built(t, "pkg/client-ts/build/adapter/adapter.js")},
 		"python":     {python(t), built(t, "pkg/client-py/adapter/adapter.py"), "threads"},
 		"asyncio":    {python(t), built(t, "pkg/client-py/adapter/adapter.py"), "asyncio"},
-	} {
+	}
+}
+
+// The subtests run at once without t.Parallel. Each would otherwise hold one of the few slots while the processors idle.
+func TestScenariosThatWait(t *testing.T) {
+	t.Parallel()
+	var running sync.WaitGroup
+	for sdk, command := range adapters(t) {
+		for _, scenario := range waitingScenarios() {
+			running.Go(func() {
+				t.Run(sdk+"/"+scenario.name, func(t *testing.T) { scenario.run(newRun(t, command, scenario.setup)) })
+			})
+		}
+	}
+	running.Wait()
+}
+
+func TestScenarios(t *testing.T) {
+	t.Parallel()
+	for sdk, command := range adapters(t) {
 		for _, scenario := range scenarios() {
 			t.Run(sdk+"/"+scenario.name, func(t *testing.T) {
 				t.Parallel()

@@ -14,16 +14,22 @@ type scenario struct {
 	run   func(*run)
 }
 
-// scenarios returns what every SDK must do. The longest come first.
+// waitingScenarios returns the scenarios that spend their time waiting, and use little processor time.
+func waitingScenarios() []scenario {
+	return []scenario{
+		{"a job of three leases", nil, longJob},
+		{"an outage of 5 s downstream", nil, downstreamOutage},
+	}
+}
+
+// scenarios returns everything else that every SDK must do.
 func scenarios() []scenario {
 	const failure, delay = "no\x00luck", `{"retryDelay":600000,"retryMaxDelay":600000}`
 	own, withServer, withSweeper := &harness.Setup{}, &harness.Setup{Server: true}, &harness.Setup{Sweepers: 1}
 	generatedID, ownID := []message{{Partition: "p", Text: "1"}}, []message{{Partition: "p", Text: "1", TransactionID: "own"}}
 	return []scenario{
-		{"a job of three leases", nil, longJob},
 		{"order under faults", withServer, orderUnderFaults},
 		{"a crash among 20 partitions", nil, crashBlamesOneMessage},
-		{"an outage of 5 s downstream", nil, downstreamOutage},
 		{"a killed broker", own, killedBroker},
 		{"a suspended tenant", &harness.Setup{Env: append(harness.TenancyByClaim(), "QUEEN_KV_REQUIRE_GRANT=false")}, suspendedTenant},
 
@@ -78,7 +84,7 @@ func scenarios() []scenario {
 		{"ackTx with crashes and errors before and after the commit", withSweeper, ackTx},
 		{"a handler that returns without its commit fails", withSweeper, forgottenCommit},
 		{"a batch fails after its own acks in transactions", nil, failureAfterOwnAcks(false)},
-		{"a batch fails after its own acks in SQL", withSweeper, failureAfterOwnAcks(true)},
-		{"a batch fails before its own ack commits", withSweeper, failureBeforeOwnAck},
+		{"a batch fails after its own acks in SQL", own, failureAfterOwnAcks(true)},
+		{"a batch fails before its own ack commits", own, failureBeforeOwnAck},
 	}
 }
