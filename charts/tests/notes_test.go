@@ -1,7 +1,6 @@
 package charttests
 
 import (
-	"encoding/base64"
 	"flag"
 	"os"
 	"path/filepath"
@@ -9,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/queenmq/queen/charts/tests/internal/helm"
 	"github.com/queenmq/queen/charts/tests/internal/manifest"
@@ -89,34 +87,6 @@ func TestNotesWarn(t *testing.T) {
 			require.Contains(t, text, c.warning)
 		})
 	}
-}
-
-// An upgrade must reuse the generated key, or running pods could not decrypt the hints of new ones.
-func TestTheKeyForHintsSurvivesUpgrades(t *testing.T) {
-	t.Parallel()
-	kept := base64.StdEncoding.EncodeToString([]byte("kept since the installation"))
-	fresh := helm.NewServer(t, "1.37", nil)
-	old := helm.NewServer(t, "1.37", map[string]string{
-		"/api/v1/namespaces/default/secrets/queen-hints": `{"kind":"Secret","apiVersion":"v1","metadata":{"name":"queen-hints","namespace":"default",` +
-			`"labels":{"app.kubernetes.io/managed-by":"Helm"},"annotations":{"meta.helm.sh/release-name":"queen","meta.helm.sh/release-namespace":"default"}},` +
-			`"data":{"gossip-key":"` + kept + `"}}`,
-	})
-	values := helm.Values{Set: []string{"database.existingSecret=x"}}
-	require.Equal(t, "kept since the installation", string(hintsKey(t, old, values)))
-	first, second := hintsKey(t, fresh, values), hintsKey(t, fresh, values)
-	require.GreaterOrEqual(t, len(first), 32)
-	require.NotEqual(t, first, second, "the key must be random")
-}
-
-func hintsKey(t *testing.T, server *helm.Server, values helm.Values) []byte {
-	t.Helper()
-	for _, secret := range manifest.All[*corev1.Secret](install(t, server, values)) {
-		if secret.Name == "queen-hints" {
-			return secret.Data["gossip-key"]
-		}
-	}
-	require.Fail(t, "no secret for hints")
-	return nil
 }
 
 // install returns the objects that Helm would create in the server's cluster.

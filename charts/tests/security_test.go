@@ -2,6 +2,7 @@ package charttests
 
 import (
 	"encoding/base64"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -16,25 +17,34 @@ import (
 	"github.com/queenmq/queen/charts/tests/internal/network"
 )
 
-// An upgrade must reuse the generated secret, or every token would become invalid.
-func TestTheSecretForTokensSurvivesUpgrades(t *testing.T) {
+// An upgrade must reuse the generated secrets. Otherwise every token would become invalid, and running
+// pods could not decrypt the hints of new ones.
+func TestGeneratedSecretsSurviveUpgrades(t *testing.T) {
 	t.Parallel()
 	const kept = "kept since the installation"
-	fresh := helm.NewServer(t, "1.37", nil)
-	old := helm.NewServer(t, "1.37", map[string]string{
-		"/api/v1/namespaces/default/secrets/queen-auth": `{"kind":"Secret","apiVersion":"v1","metadata":{"name":"queen-auth","namespace":"default",` +
-			`"labels":{"app.kubernetes.io/managed-by":"Helm"},"annotations":{"meta.helm.sh/release-name":"queen","meta.helm.sh/release-namespace":"default"}},` +
-			`"data":{"jwt-secret":"` + base64.StdEncoding.EncodeToString([]byte(kept)) + `"}}`,
-	})
-	secret := func(server *helm.Server) string {
-		secrets := manifest.All[*corev1.Secret](install(t, server, helm.Values{Set: []string{"database.existingSecret=x", "hints.enabled=false"}}))
-		require.Len(t, secrets, 1)
-		return string(secrets[0].Data["jwt-secret"])
+	existing := map[string]string{}
+	for name, key := range map[string]string{"queen-auth": "jwt-secret", "queen-hints": "gossip-key"} {
+		existing["/api/v1/namespaces/default/secrets/"+name] = fmt.Sprintf(`{"kind":"Secret","apiVersion":"v1","metadata":{"name":%q,"namespace":"default",`+
+			`"labels":{"app.kubernetes.io/managed-by":"Helm"},"annotations":{"meta.helm.sh/release-name":"queen","meta.helm.sh/release-namespace":"default"}},`+
+			`"data":{%q:%q}}`, name, key, base64.StdEncoding.EncodeToString([]byte(kept)))
 	}
-	require.Equal(t, kept, secret(old))
-	first := secret(fresh)
-	require.Len(t, first, 64)
-	require.NotEqual(t, first, secret(fresh), "the secret must be random")
+	generated := func(cluster map[string]string) map[string]string {
+		objects := install(t, helm.NewServer(t, "1.37", cluster), helm.Values{Set: withDatabase("")})
+		values := map[string]string{}
+		for _, secret := range manifest.All[*corev1.Secret](objects) {
+			for key, value := range secret.Data {
+				values[key] = string(value)
+			}
+		}
+		return values
+	}
+	require.Equal(t, map[string]string{"jwt-secret": kept, "gossip-key": kept}, generated(existing))
+	first, second := generated(nil), generated(nil)
+	require.Len(t, first["jwt-secret"], 64)
+	require.GreaterOrEqual(t, len(first["gossip-key"]), 32)
+	for key := range first {
+		require.NotEqual(t, first[key], second[key], "%s must be random", key)
+	}
 }
 
 func TestCertificatesThatVariablesNameAreMounted(t *testing.T) {

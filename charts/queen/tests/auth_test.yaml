@@ -24,6 +24,8 @@ tests:
         hasDocuments: {count: 0}
       - template: broker/workload.yaml
         contains: {path: *broker, content: {name: JWT_ALGORITHM, value: HS256}}
+      - template: broker/workload.yaml
+        contains: {path: *broker, content: {name: JWT_SECRET, valueFrom: {secretKeyRef: {name: mine, key: jwt-secret}}}}
       - &noPublicKey
         template: broker/workload.yaml
         notContains: {path: *broker, content: {name: JWT_PUBLIC_KEY}, any: true}

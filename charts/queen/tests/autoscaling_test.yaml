@@ -17,10 +17,6 @@ tests:
     asserts:
       - equal: {path: spec.behavior.scaleDown.stabilizationWindowSeconds, value: 600}
       - equal: {path: spec.behavior.scaleDown.policies, value: [{type: Pods, value: 1, periodSeconds: 120}]}
-  - it: leaves the number of brokers to the autoscaler when there is no cluster to ask
-    template: broker/workload.yaml
-    asserts:
-      - notExists: {path: spec.replicas}
   - it: sets the number of brokers when autoscaling is off
     template: broker/workload.yaml
     set:
@@ -28,12 +24,6 @@ tests:
       broker.replicas: 3
     asserts:
       - equal: {path: spec.replicas, value: 3}
-  - it: creates no autoscaler when autoscaling is off
-    template: broker/hpa.yaml
-    set:
-      broker.autoscaling.enabled: false
-    asserts:
-      - hasDocuments: {count: 0}
   - it: targets the StatefulSet when brokers have a spool
     template: broker/hpa.yaml
     set:

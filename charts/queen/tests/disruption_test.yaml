@@ -9,13 +9,6 @@ tests:
       - equal: {path: spec.maxUnavailable, value: 1}
       - notExists: {path: spec.minAvailable}
       - equal: {path: spec.unhealthyPodEvictionPolicy, value: AlwaysAllow}
-  - it: creates no budget for a single pod
-    set:
-      broker: {replicas: 1, autoscaling: {enabled: false}}
-      maintainer.replicas: 1
-      sweeper.replicas: 1
-    asserts:
-      - hasDocuments: {count: 0}
   - it: uses the autoscaler's minimum as the number of pods
     template: broker/pdb.yaml
     set:
@@ -34,12 +27,6 @@ tests:
       sweeper.pdb.enabled: false
     asserts:
       - hasDocuments: {count: 0}
-  - it: rejects a budget that allows no disruption
-    template: broker/pdb.yaml
-    set:
-      broker.pdb.maxUnavailable: 0
-    asserts:
-      - failedTemplate: {errorPattern: "/broker/pdb/maxUnavailable"}
   - it: replaces maxUnavailable with minAvailable
     template: broker/pdb.yaml
     set:

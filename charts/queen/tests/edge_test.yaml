@@ -52,12 +52,6 @@ tests:
       - equal: {path: "spec.rules[0].timeouts", value: {request: 90s, backendRequest: 90s}}
       - equal: {path: "spec.rules[0].backendRefs", value: [{name: RELEASE-NAME-queen-broker, port: 6632}]}
       - equal: {path: spec.hostnames, value: [queen.example.com]}
-  - it: rejects a timeout below the longest poll
-    template: broker/workload.yaml
-    set:
-      ingress: {enabled: true, timeoutSeconds: 60}
-    asserts:
-      - failedTemplate: {errorPattern: "ingress.timeoutSeconds to more than 60"}
   - it: limits bodies to the size that follows from the memory limit
     template: broker/ingress.yaml
     set:

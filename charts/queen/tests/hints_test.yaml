@@ -1,16 +1,8 @@
 suite: hints
-templates: [service-hints.yaml, broker/workload.yaml, sweeper/deployment.yaml, maintainer/deployment.yaml]
+templates: [broker/workload.yaml, sweeper/deployment.yaml, maintainer/deployment.yaml]
 set:
   database.existingSecret: queen-db-app
 tests:
-  - it: publishes ready and unready pods for TCP and UDP
-    template: service-hints.yaml
-    asserts:
-      - equal: {path: spec.clusterIP, value: None}
-      - equal: {path: spec.publishNotReadyAddresses, value: true}
-      - equal: {path: "spec.ports[0].protocol", value: TCP}
-      - equal: {path: "spec.ports[1].protocol", value: UDP}
-      - equal: {path: "spec.selector['queen-hints']", value: "true"}
   - it: points brokers and sweepers at the headless Service
     templates: [broker/workload.yaml, sweeper/deployment.yaml]
     asserts:

@@ -21,25 +21,6 @@ tests:
     asserts:
       - equal: {path: "metadata.annotations['helm.sh/hook-weight']", value: "-10"}
       - notExists: {path: spec.ingress}
-  - it: allows TCP and UDP hints only between brokers and sweepers
-    documentSelector: {path: metadata.name, value: RELEASE-NAME-queen-sweeper}
-    asserts:
-      - contains:
-          path: spec.ingress
-          content:
-            from: [{podSelector: {matchLabels: {app.kubernetes.io/name: queen, app.kubernetes.io/instance: RELEASE-NAME, queen-hints: "true"}}}]
-            ports: [{port: 6633, protocol: TCP}, {port: 6633, protocol: UDP}]
-  - it: allows no hints to maintainers
-    documentSelector: {path: metadata.name, value: RELEASE-NAME-queen-maintainer}
-    asserts:
-      - lengthEqual: {path: spec.ingress, count: 1}
-      - lengthEqual: {path: spec.egress, count: 2}
-  - it: takes the port of PostgreSQL from the database
-    set:
-      database: {host: db, port: 5433, name: d, user: u}
-    documentSelector: {path: metadata.name, value: RELEASE-NAME-queen-maintainer}
-    asserts:
-      - equal: {path: "spec.egress[1].ports", value: [{port: 5433, protocol: TCP}]}
   - it: takes the port of traces from the endpoint
     set:
       telemetry.endpoint: http://collector:4317

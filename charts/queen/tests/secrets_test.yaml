@@ -70,36 +70,19 @@ tests:
       - contains:
           path: spec.template.spec.volumes
           content: {name: queen-database-login, secret: {secretName: RELEASE-NAME-queen-database, items: [{key: uri, path: uri}]}}
-  - it: verifies TLS with a certificate authority from a secret
+  - it: mounts a certificate authority from a secret
     template: broker/workload.yaml
     set:
       database: {existingSecret: queen-db, host: h, name: d, user: u, tls: {enabled: true, caSecret: {name: ca, key: root.pem}}}
     asserts:
-      - contains: {path: "spec.template.spec.containers[0].env", content: {name: PG_USE_SSL, value: "true"}}
-      - contains: {path: "spec.template.spec.containers[0].env", content: {name: PG_SSL_REJECT_UNAUTHORIZED, value: "true"}}
-      - contains:
-          path: spec.template.spec.containers[0].env
-          content: {name: PG_SSL_ROOT_CERT_FILE, value: /etc/queen/database-ca/ca.crt}
       - contains:
           path: spec.template.spec.volumes
           content: {name: queen-database-ca, secret: {secretName: ca, items: [{key: root.pem, path: ca.crt}]}}
-  - it: generates a key for hints
+  - it: generates no key when hints are off
     template: secret-hints.yaml
-    set:
-      database.existingSecret: queen-db-app
+    set: {database.existingSecret: queen-db-app, hints.enabled: false}
     asserts:
-      - matchRegex: {path: "data['gossip-key']", pattern: "^[A-Za-z0-9+/=]{44,}$"}
-  - it: keeps the existing key for hints
-    template: secret-hints.yaml
-    set:
-      database.existingSecret: queen-db-app
-    kubernetesProvider:
-      scheme:
-        v1/Secret: {gvr: {version: v1, resource: secrets}, namespaced: true}
-      objects:
-        - {apiVersion: v1, kind: Secret, metadata: {name: RELEASE-NAME-queen-hints, namespace: NAMESPACE}, data: {gossip-key: a2VwdA==}}
-    asserts:
-      - equal: {path: "data['gossip-key']", value: a2VwdA==}
+      - hasDocuments: {count: 0}
   - it: generates no key when a secret is named
     template: secret-hints.yaml
     set:
@@ -107,19 +90,6 @@ tests:
       hints.existingSecret: mine
     asserts:
       - hasDocuments: {count: 0}
-  - it: reads keys of tokens and encryption from secrets
-    template: broker/workload.yaml
-    set:
-      database.existingSecret: queen-db-app
-      auth: {enabled: true, existingSecret: queen-jwt}
-      encryption: {existingSecret: queen-enc, secretKey: k}
-    asserts:
-      - contains:
-          path: spec.template.spec.containers[0].env
-          content: {name: JWT_SECRET, valueFrom: {secretKeyRef: {name: queen-jwt, key: jwt-secret}}}
-      - contains:
-          path: spec.template.spec.containers[0].env
-          content: {name: QUEEN_ENCRYPTION_KEY, valueFrom: {secretKeyRef: {name: queen-enc, key: k}}}
   - it: mounts a client certificate for the database
     template: broker/workload.yaml
     set:

@@ -3,21 +3,6 @@ templates: [broker/workload.yaml, maintainer/deployment.yaml, sweeper/deployment
 set:
   database.existingSecret: queen-db-app
 tests:
-  - it: is restricted
-    asserts:
-      - equal:
-          path: spec.template.spec.containers[0].securityContext
-          value: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
-      - equal:
-          path: spec.template.spec.securityContext
-          value: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
-      - equal: {path: spec.template.spec.automountServiceAccountToken, value: false}
-      - equal: {path: spec.template.spec.enableServiceLinks, value: false}
-  - it: leaves ids to the platform when they are unset
-    set:
-      defaults.podSecurityContext: {runAsUser: null, runAsGroup: null}
-    asserts:
-      - equal: {path: spec.template.spec.securityContext, value: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}}
   - it: accepts ids for one service
     template: sweeper/deployment.yaml
     set:

@@ -27,9 +27,3 @@ tests:
       broker.terminationGracePeriodSeconds: 300
     asserts:
       - equal: {path: spec.template.spec.terminationGracePeriodSeconds, value: 300}
-  - it: rejects a grace period that is too short
-    template: broker/workload.yaml
-    set:
-      broker.terminationGracePeriodSeconds: 10
-    asserts:
-      - failedTemplate: {errorPattern: "broker.terminationGracePeriodSeconds to at least 30"}

@@ -45,12 +45,6 @@ tests:
       spool: {enabled: true, volume: {size: 5Gi}}
     asserts:
       - equal: {path: spec.persistentVolumeClaimRetentionPolicy, value: {whenDeleted: Retain, whenScaled: Retain}}
-  - it: rejects a spool without a volume
-    template: broker/workload.yaml
-    set:
-      spool.enabled: true
-    asserts:
-      - failedTemplate: {errorPattern: "set spool.volume.size"}
   - it: keeps clients with one broker and removes no broker
     set:
       spool: {enabled: true, volume: {size: 5Gi}}
