@@ -1,6 +1,7 @@
 package charttests
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -22,10 +23,10 @@ var open = []string{
 // Helm reports all schema errors at once, so one rendering checks every level.
 func TestUnknownKeysAreRejectedAtEveryLevel(t *testing.T) {
 	t.Parallel()
-	_, maps := readValues(t)
+	_, levels := readValues(t)
 	all := map[string]any{}
 	var closed []string
-	for _, path := range maps {
+	for _, path := range levels {
 		name := strings.Join(path, ".")
 		if slices.ContainsFunc(open, func(o string) bool { return name == o || strings.HasPrefix(name, o+".") }) ||
 			strings.HasSuffix(name, ".requests") || strings.HasSuffix(name, ".limits") {
@@ -67,10 +68,10 @@ func TestWrongTypesAreRejectedForEveryValue(t *testing.T) {
 	}
 }
 
-// Each case has an invalid value and the expected error text.
+// Each case has an invalid value and the expected error text. One rendering checks a case of every key.
 func TestBadValuesAreRejected(t *testing.T) {
 	t.Parallel()
-	for pair, message := range map[string]string{
+	cases := map[string]string{
 		"broker.pdb.minAvailable=101%":                 "at '/broker/pdb/minAvailable'",
 		"broker.replicas=-1":                           "at '/broker/replicas': minimum: got -1, want 0",
 		"image.tag=-1":                                 "at '/image/tag': minimum: got -1, want 0",
@@ -140,13 +141,19 @@ func TestBadValuesAreRejected(t *testing.T) {
 		"defaults.terminationGracePeriodSeconds=0":     "at '/defaults/terminationGracePeriodSeconds': minimum: got 0, want 1",
 		"broker.pdb.maxUnavailable=0":                  "at '/broker/pdb/maxUnavailable': minimum: got 0, want 1",
 		"sweeper.pdb.maxUnavailable=0%":                "at '/sweeper/pdb/maxUnavailable'",
-	} {
-		t.Run(pair, func(t *testing.T) {
-			t.Parallel()
-			_, err := helm.Rendering{Values: helm.Values{Set: []string{"database.existingSecret=x", pair}}}.Template()
-			require.ErrorContains(t, err, rejectedBySchema)
-			require.ErrorContains(t, err, message)
-		})
+	}
+	for len(cases) > 0 {
+		pairByKey := map[string]string{}
+		for pair := range cases {
+			key, _, _ := strings.Cut(pair, "=")
+			pairByKey[key] = pair
+		}
+		_, err := helm.Rendering{Values: helm.Values{Set: slices.AppendSeq(withDatabase(""), maps.Values(pairByKey))}}.Template()
+		require.ErrorContains(t, err, rejectedBySchema)
+		for _, pair := range pairByKey {
+			require.ErrorContains(t, err, cases[pair], pair)
+			delete(cases, pair)
+		}
 	}
 }
 
