@@ -51,6 +51,10 @@ func TestATokenFileIsReadAgain(t *testing.T) {
 	token, err := source(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, "new", token)
+
+	require.NoError(t, os.WriteFile(path, []byte("\xff\xfea\x00\x3d\xd8"), 0o600))
+	_, err = source(t.Context())
+	require.ErrorContains(t, err, "line 1: the text is not valid UTF-16LE")
 }
 
 func TestSaveKeepsASymbolicLink(t *testing.T) {
