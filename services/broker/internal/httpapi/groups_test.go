@@ -104,8 +104,8 @@ func TestPartlyFailedSeekIsAnnounced(t *testing.T) {
 func TestSeekWarnsIfTheHotListIsNotRepaired(t *testing.T) {
 	t.Parallel()
 	b := setupGroups(t, &groupsFake{repair: errGroups})
-	b.want(http.MethodPost, seekQ, `{"toEnd":true}`, http.StatusOK, `{"success": true, "calls": 2,"hotlistRepaired":false,"warning":`+
-		`"the cursors are moved, but the list of ready partitions could not be rebuilt: waiting consumers may notice up to 30 s late"}`)
+	b.want(http.MethodPost, seekQ, `{"toEnd":true}`, http.StatusOK, `{"hotlistRepaired":false,"warning":`+
+		`"the cursors are moved, but the list of ready partitions could not be rebuilt: waiting consumers may notice up to 30 s late","success":true,"calls":2}`)
 	require.Contains(t, b.log.String(), "hot list not repaired after a seek")
 }
 
@@ -118,7 +118,7 @@ func TestAGroupIsDeletedQueueByQueue(t *testing.T) {
 		"labels of g false", "queues of g", "delete g of a false", "delete g of a false", "delete g of b false", "delete g of b false",
 	}, f.calls)
 	require.Equal(t, []string{"deleted a of g", "deleted b of g"}, f.news)
-	b.want(http.MethodDelete, deleteG+"/queues/x%22", "", http.StatusOK, `{"success": true, "calls": 8,"queueName":"x\""}`)
+	b.want(http.MethodDelete, deleteG+"/queues/x%22", "", http.StatusOK, `{"queueName":"x\"","success":true,"calls":8}`)
 }
 
 func TestPartlyFailedDeletionIsAnnounced(t *testing.T) {

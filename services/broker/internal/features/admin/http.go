@@ -78,13 +78,18 @@ func (a *Routes) configure(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	return c.RespondValue(http.StatusOK, configured{wire.MembersOf(doc), warnings})
+	return respondConfigured(c, doc, warnings)
 }
 
-// configured is the response to a change of options.
-type configured struct {
-	wire.Members
-	Warnings []wire.OptionWarning `json:"warnings,omitempty"`
+// respondConfigured sends the result of a change of options, with any warnings.
+func respondConfigured(c *httpapi.Exchange, result []byte, warnings []wire.OptionWarning) error {
+	if len(warnings) == 0 {
+		return c.Respond(http.StatusOK, result)
+	}
+	return c.RespondValue(http.StatusOK, struct {
+		wire.Members
+		Warnings []wire.OptionWarning `json:"warnings"`
+	}{wire.MembersOf(result), warnings})
 }
 
 // deleteQueue handles DELETE /api/v1/resources/queues/:queue.

@@ -33,8 +33,7 @@ func (a *Routes) putDefaults(c *httpapi.Exchange) error {
 	var stored struct{ Effective json.RawMessage }
 	_ = json.Unmarshal(doc, &stored) // it does not come from the client
 	queue, _ := json.Marshal(map[string]any{"options": stored.Effective})
-	warnings := wire.ConfigureRequest{Options: options}.Ineffective(queue)
-	return c.RespondValue(http.StatusOK, configured{wire.MembersOf(doc), warnings})
+	return respondConfigured(c, doc, wire.ConfigureRequest{Options: options}.Ineffective(queue))
 }
 
 // defaultsNames lets a client send back what it has read.
