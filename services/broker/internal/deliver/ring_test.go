@@ -24,8 +24,6 @@ func (b *fixture) known(t *testing.T, pending ...string) {
 		b.store.pending = append(b.store.pending, store.PartitionRef{ID: uuid.New(), Name: name})
 	}
 	require.NoError(t, b.list.Reseed(t.Context(), tenant, "q", "g"))
-	b.store.mu.Lock()
-	defer b.store.mu.Unlock()
 	b.store.forgetCalls()
 }
 

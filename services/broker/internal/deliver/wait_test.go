@@ -206,9 +206,7 @@ func TestManyParkedPopsShareTheirReChecks(t *testing.T) {
 			outs = append(outs, b.start(t.Context(), specific(query(true, 15*time.Second))))
 			time.Sleep(5 * time.Millisecond)
 		}
-		b.store.mu.Lock()
 		b.store.forgetCalls()
-		b.store.mu.Unlock()
 		time.Sleep(10 * time.Second)
 		looks := b.store.count("specific")
 		require.Less(t, looks, 60, "of %d parked pops in ten seconds", pops)
