@@ -168,7 +168,7 @@ func (s *Service) serveCall(ctx context.Context, request []byte, w io.Writer) er
 	}
 	var body []byte
 	if p := r.popped; p != nil {
-		body = AppendEphemeralPop(p.Buffer.Bytes, p.Queue, p.Epoch, p.Messages)
+		body = appendPop(p.Buffer.Bytes, p.Queue, p.Epoch, p.Messages)
 	}
 	r.Size = len(body)
 	out := json.NewEncoder(w)
@@ -216,15 +216,15 @@ const (
 type call struct {
 	Caller
 	Verb      verb
-	Queue     string                  `json:",omitzero"` // for a list, the name after which it starts
-	Partition string                  `json:",omitzero"`
-	Group     string                  `json:",omitzero"`
-	Pop       memqueue.EphemeralPop   `json:",omitzero"` // its wait ends no later than the caller's token
-	Acks      []memqueue.EphemeralAck `json:",omitzero"`
-	Limit     int                     `json:",omitzero"`
-	Sizes     []int                   `json:",omitzero"` // of the payloads, which follow the JSON
-	Room      int                     `json:",omitzero"` // the limit on the response to a pop, in bytes
-	NoCreate  bool                    `json:",omitzero"` // the queue was deleted while this pop waited
+	Queue     string         `json:",omitzero"` // for a list, the name after which it starts
+	Partition string         `json:",omitzero"`
+	Group     string         `json:",omitzero"`
+	Pop       memqueue.Pop   `json:",omitzero"` // its wait ends no later than the caller's token
+	Acks      []memqueue.Ack `json:",omitzero"`
+	Limit     int            `json:",omitzero"`
+	Sizes     []int          `json:",omitzero"` // of the payloads, which follow the JSON
+	Room      int            `json:",omitzero"` // the limit on the response to a pop, in bytes
+	NoCreate  bool           `json:",omitzero"` // the queue was deleted while this pop waited
 	payloads  [][]byte
 	deleted   *atomic.Bool       // sets NoCreate for the next attempt; nil unless this broker's client waits
 	memory    limits.Reservation // this broker's reservation for that response
@@ -234,16 +234,16 @@ func (c *call) key() memqueue.Key { return memqueue.Key{Tenant: c.Tenant, Queue:
 
 // reply is the result of a call.
 type reply struct {
-	Error    *wire.EphemeralError        `json:",omitzero"`
-	Outcomes []memqueue.EphemeralOutcome `json:",omitzero"`
-	Depth    *memqueue.Depth             `json:",omitzero"`
-	Page     memqueue.Page               `json:",omitzero"`
-	Count    int                         `json:",omitzero"` // dropped messages, or deleted queues
-	Polling  []string                    `json:",omitzero"` // the groups that were waiting in a deleted queue
-	Size     int                         `json:",omitzero"` // of the body, which follows the JSON
-	Need     int                         `json:",omitzero"` // the pop took nothing, because it needs this much call.Room
-	Empty    bool                        `json:",omitzero"` // the body has no messages
-	popped   *Popped                     // travels as the body
+	Error    *wire.EphemeralError `json:",omitzero"`
+	Outcomes []memqueue.Outcome   `json:",omitzero"`
+	Depth    *memqueue.Depth      `json:",omitzero"`
+	Page     memqueue.Page        `json:",omitzero"`
+	Count    int                  `json:",omitzero"` // dropped messages, or deleted queues
+	Polling  []string             `json:",omitzero"` // the groups that were waiting in a deleted queue
+	Size     int                  `json:",omitzero"` // of the body, which follows the JSON
+	Need     int                  `json:",omitzero"` // the pop took nothing, because it needs this much call.Room
+	Empty    bool                 `json:",omitzero"` // the body has no messages
+	popped   *Popped              // travels as the body
 }
 
 // execute runs a call on this broker. It never forwards it.

@@ -116,7 +116,7 @@ func (a *Routes) ephemeralAck(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	return c.RespondIn(http.StatusOK, len(body), func(dst []byte) []byte { return AppendEphemeralAcks(dst, acks.Acks, outcomes) })
+	return c.RespondIn(http.StatusOK, len(body), func(dst []byte) []byte { return appendAcks(dst, acks.Acks, outcomes) })
 }
 
 // ephemeralConfigure handles POST /api/v1/ephemeral/configure.
@@ -270,13 +270,13 @@ func ephemeralBody(p *Popped, err error) (deliver.Buffer, error) {
 		return deliver.Buffer{}, err
 	}
 	if !p.Forwarded {
-		p.Buffer.Bytes = AppendEphemeralPop(p.Buffer.Bytes, p.Queue, p.Epoch, p.Messages)
+		p.Buffer.Bytes = appendPop(p.Buffer.Bytes, p.Queue, p.Epoch, p.Messages)
 	}
 	return p.Buffer, err
 }
 
 // awaitEphemeralPop runs a pop, and parks its connection if it waits longer than httpapi.ParkAfter.
-func (a *Routes) awaitEphemeralPop(c *httpapi.Exchange, req memqueue.EphemeralPop) (deliver.Buffer, error) {
+func (a *Routes) awaitEphemeralPop(c *httpapi.Exchange, req memqueue.Pop) (deliver.Buffer, error) {
 	began, ctx, by := time.Now(), c.Ctx(), ephemeralCaller(c)
 	if req.Wait <= httpapi.ParkAfter || !c.CanPark() {
 		return ephemeralBody(a.Ephemeral.Pop(ctx, by, req))

@@ -26,7 +26,7 @@ func (s *Service) Push(ctx context.Context, by Caller, push Push) error {
 }
 
 // Ack returns one outcome for each ack.
-func (s *Service) Ack(ctx context.Context, by Caller, acks Acks) ([]memqueue.EphemeralOutcome, error) {
+func (s *Service) Ack(ctx context.Context, by Caller, acks Acks) ([]memqueue.Outcome, error) {
 	if err := s.gate.admit(by.Tenant); err != nil {
 		return nil, err
 	}
@@ -38,11 +38,11 @@ func (s *Service) Ack(ctx context.Context, by Caller, acks Acks) ([]memqueue.Eph
 // Popped is the result of a pop. The caller releases it.
 type Popped struct {
 	Queue, Epoch string
-	Messages     []memqueue.EphemeralMessage // their payloads belong to the queue and must not be changed
+	Messages     []memqueue.Message // their payloads belong to the queue and must not be changed
 	// Buffer is empty, and has room for the encoded messages.
 	Buffer deliver.Buffer
 	// Forwarded means that another broker owns the queue. Only Buffer is set then. It holds the messages
-	// as they pass between brokers, in the format of wire.AppendEphemeralPop.
+	// as they pass between brokers, in the format of wire.appendPop.
 	Forwarded bool
 }
 
@@ -55,7 +55,7 @@ func (p *Popped) Release() {
 
 // TryPop admits a pop, and serves it if that needs no wait, no reservation and no other broker. If
 // it returns no result and no error, the caller goes on with Pop.
-func (s *Service) TryPop(by Caller, req memqueue.EphemeralPop) (*Popped, error) {
+func (s *Service) TryPop(by Caller, req memqueue.Pop) (*Popped, error) {
 	if err := s.gate.admit(by.Tenant); err != nil || s.Pops.Replies.Budget().Overdrawn() {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (s *Service) TryPop(by Caller, req memqueue.EphemeralPop) (*Popped, error) 
 }
 
 // Pop returns the result of a pop that TryPop has admitted. A wait ends when ctx does.
-func (s *Service) Pop(ctx context.Context, by Caller, req memqueue.EphemeralPop) (*Popped, error) {
+func (s *Service) Pop(ctx context.Context, by Caller, req memqueue.Pop) (*Popped, error) {
 	wait, c := ctx, &call{Caller: by, Verb: verbPop, Queue: req.Queue, Pop: req}
 	if req.Wait > 0 {
 		var stop func()
@@ -114,8 +114,8 @@ func (s *Service) popAllowance(tenant uuid.UUID, room int) memqueue.Allowance {
 	return allowed
 }
 
-func (s *Service) popped(queue string, messages []memqueue.EphemeralMessage, reserved *limits.Reservation) *Popped {
-	room := s.Pops.Replies.Get(memqueue.EphemeralPopSize(queue, messages))
+func (s *Service) popped(queue string, messages []memqueue.Message, reserved *limits.Reservation) *Popped {
+	room := s.Pops.Replies.Get(memqueue.PopSize(queue, messages))
 	return &Popped{Queue: queue, Epoch: s.queues.Epoch(), Messages: messages, Buffer: s.Pops.Replies.Charge(room, reserved)}
 }
 

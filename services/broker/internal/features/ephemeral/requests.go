@@ -105,9 +105,9 @@ func ReadPush(body []byte) (push Push, _ wire.Warnings, _ error) {
 }
 
 // ReadPop reads a pop of an ephemeral queue. timeout applies if it waits and names none.
-func ReadPop(values url.Values, timeout time.Duration) (memqueue.EphemeralPop, wire.Warnings, error) {
+func ReadPop(values url.Values, timeout time.Duration) (memqueue.Pop, wire.Warnings, error) {
 	f := wire.ReadQuery(values, ephemeralPopNames)
-	pop := memqueue.EphemeralPop{
+	pop := memqueue.Pop{
 		Queue: requiredQueue(f), Partition: readName(f, wire.KindPartition), Group: wire.GroupOrDefault(readName(f, ephemeralGroup)),
 		Batch: max(f.Limit("batch", 1, 0, memqueue.MaxEphemeralItems), 1), AutoAck: wire.AutoAck(f),
 	}
@@ -121,14 +121,14 @@ func ReadPop(values url.Values, timeout time.Duration) (memqueue.EphemeralPop, w
 // Acks is the body of POST /api/v1/ephemeral/ack.
 type Acks struct {
 	Queue, Group string
-	Acks         []memqueue.EphemeralAck
+	Acks         []memqueue.Ack
 }
 
 // ReadAcks reads the acks for an ephemeral queue.
 func ReadAcks(body []byte) (acks Acks, _ wire.Warnings, _ error) {
 	top := readEphemeralList(body, ephemeralAcksNames, "acks", ephemeralAckNames, func(f *wire.Fields) {
 		status := f.AckStatus(wire.AckCompleted, wire.AckFailed, wire.AckRetry, "success", "acked", "ok")
-		ack := memqueue.EphemeralAck{ID: f.Text("id"), Failed: status != wire.AckCompleted}
+		ack := memqueue.Ack{ID: f.Text("id"), Failed: status != wire.AckCompleted}
 		if ack.ID == "" {
 			f.Fail(f.Errorf("missing field `id`: an ack needs the id of the popped message"))
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
-// AppendEphemeralPop renders the response to a pop. A message id is "e:epoch:partition:sequence".
-func AppendEphemeralPop(dst []byte, queue, epoch string, messages []memqueue.EphemeralMessage) []byte {
+// appendPop renders the response to a pop. A message id is "e:epoch:partition:sequence".
+func appendPop(dst []byte, queue, epoch string, messages []memqueue.Message) []byte {
 	dst = append(wire.AppendString(append(dst, `{"queue":`...), queue), `,"messages":[`...)
 	for i, m := range messages {
 		if i > 0 {
@@ -22,9 +22,9 @@ func AppendEphemeralPop(dst []byte, queue, epoch string, messages []memqueue.Eph
 	return append(dst, "]}"...)
 }
 
-// AppendEphemeralAcks renders the response to acks. Clients know four outcomes, so a dropped message
+// appendAcks renders the response to acks. Clients know four outcomes, so a dropped message
 // is reported as redelivered, with an additional member.
-func AppendEphemeralAcks(dst []byte, acks []memqueue.EphemeralAck, outcomes []memqueue.EphemeralOutcome) []byte {
+func appendAcks(dst []byte, acks []memqueue.Ack, outcomes []memqueue.Outcome) []byte {
 	texts := [...]string{`"unknown"`, `"stale"`, `"acked"`, `"redelivered"`, `"redelivered","dropped":true`}
 	dst = append(dst, `{"results":[`...)
 	for i, outcome := range outcomes {

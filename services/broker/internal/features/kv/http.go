@@ -78,7 +78,7 @@ func (a *Routes) kvBatch(c *httpapi.Exchange) error {
 		return err
 	}
 	if outcome.Lost != nil {
-		return c.Respond(http.StatusOK, AppendKVLost(nil, *outcome.Lost))
+		return c.Respond(http.StatusOK, AppendLost(nil, *outcome.Lost))
 	}
 	return c.RespondIn(http.StatusOK, len(outcome.Results)+len(`{"results":}`), func(dst []byte) []byte {
 		return wire.AppendResults(dst, outcome.Results)
@@ -108,11 +108,11 @@ func (a *Routes) kvGet(c *httpapi.Exchange) error {
 }
 
 // kvPut handles PUT /api/v1/kv/:ns/*key.
-func (a *Routes) kvPut(c *httpapi.Exchange) error { return a.kvWrite(c, "put", ReadKVPut) }
+func (a *Routes) kvPut(c *httpapi.Exchange) error { return a.kvWrite(c, "put", ReadPut) }
 
 // kvDelete handles DELETE /api/v1/kv/:ns/*key.
 func (a *Routes) kvDelete(c *httpapi.Exchange) error {
-	return a.kvWrite(c, "delete", ReadKVDelete)
+	return a.kvWrite(c, "delete", ReadDelete)
 }
 
 // kvWrite writes the key of the path and responds with the result.
@@ -141,7 +141,7 @@ func (a *Routes) kvWrite(c *httpapi.Exchange, op string, read func(body []byte) 
 	case err != nil:
 		return err
 	case outcome.Lost != nil:
-		return c.Respond(http.StatusOK, AppendKVLost(nil, *outcome.Lost))
+		return c.Respond(http.StatusOK, AppendLost(nil, *outcome.Lost))
 	}
 	element := only(outcome.Results)
 	if cond.given() {
@@ -159,7 +159,7 @@ func (a *Routes) kvOne(c *httpapi.Exchange, op string, members []byte) (Outcome,
 	if err != nil {
 		return Outcome{}, err
 	}
-	return a.Keys.Apply(c.Ctx(), c.Call.Tenant, AppendKVOperation(nil, op, namespace, key, members))
+	return a.Keys.Apply(c.Ctx(), c.Call.Tenant, AppendOperation(nil, op, namespace, key, members))
 }
 
 // kvNames returns the namespace and the key in the path, each decoded once. A key may contain

@@ -24,15 +24,15 @@ func (e *FieldInPathError) Error() string {
 	return "field `" + e.Field + "` is in the path and must not be in the body"
 }
 
-// ReadKVPut reads the body of a PUT on one key. It returns the members in the form that
-// AppendKVOperation takes, for example `,"value":1,"forever":true`.
-func ReadKVPut(body []byte) ([]byte, wire.Warnings, error) {
+// ReadPut reads the body of a PUT on one key. It returns the members in the form that
+// AppendOperation takes, for example `,"value":1,"forever":true`.
+func ReadPut(body []byte) ([]byte, wire.Warnings, error) {
 	return kvMembers(wire.ReadObject(body, kvPutNames))
 }
 
-// ReadKVDelete is like ReadKVPut for a DELETE. The body may be empty or null, and unknown members
+// ReadDelete is like ReadPut for a DELETE. The body may be empty or null, and unknown members
 // are rejected.
-func ReadKVDelete(body []byte) ([]byte, wire.Warnings, error) {
+func ReadDelete(body []byte) ([]byte, wire.Warnings, error) {
 	return kvMembers(wire.ReadOptionalObject(body, kvDeleteNames))
 }
 
@@ -48,9 +48,9 @@ func kvMembers(f *wire.Fields) ([]byte, wire.Warnings, error) {
 	return f.AppendMembers(nil), f.Warnings(), nil
 }
 
-// AppendKVOperation renders an array with a single operation on one key. members is the result of
-// ReadKVPut or ReadKVDelete.
-func AppendKVOperation(dst []byte, op, namespace, key string, members []byte) []byte {
+// AppendOperation renders an array with a single operation on one key. members is the result of
+// ReadPut or ReadDelete.
+func AppendOperation(dst []byte, op, namespace, key string, members []byte) []byte {
 	dst = append(dst, `[{"op":"`...)
 	dst = append(dst, op...)
 	dst = append(dst, `","ns":`...)
@@ -102,8 +102,8 @@ type Lost struct {
 	Value   json.RawMessage
 }
 
-// AppendKVLost renders a Lost as a response.
-func AppendKVLost(dst []byte, l Lost) []byte {
+// AppendLost renders a Lost as a response.
+func AppendLost(dst []byte, l Lost) []byte {
 	dst = append(dst, `{"ok":false,"reason":"kv_precondition"`...)
 	if !l.Known {
 		return append(dst, '}')

@@ -19,13 +19,13 @@ func TestSingleKeyBodyIsPassedOn(t *testing.T) {
 		`{"expect":7,"ttlSeconds":1.5,"required":false,"value":null}`: `,"value":null,"ttlSeconds":1.5,"expect":7,"required":false`,
 		`{"Value":"7","ttl_seconds":"60","REQUIRED":"True"}`:          `,"value":"7","ttlSeconds":60,"required":true`,
 	} {
-		put, _, err := kv.ReadKVPut([]byte(body))
+		put, _, err := kv.ReadPut([]byte(body))
 		require.NoError(t, err, body)
 		require.Equal(t, want, string(put))
-		ops := kv.AppendKVOperation(nil, "put", "n", `a"/é`, put)
+		ops := kv.AppendOperation(nil, "put", "n", `a"/é`, put)
 		require.JSONEq(t, `[{"op":"put","ns":"n","key":"a\"/é"`+want+`}]`, string(ops))
 	}
-	remove, _, err := kv.ReadKVDelete([]byte(`{"required":false,"Expect":"7"}`))
+	remove, _, err := kv.ReadDelete([]byte(`{"required":false,"Expect":"7"}`))
 	require.NoError(t, err)
 	require.Equal(t, `,"expect":7,"required":false`, string(remove))
 }
@@ -38,18 +38,18 @@ func TestInvalidSingleKeyBodyIsRejected(t *testing.T) {
 		`{"op":"put"}`:            "field `op` is in the path", `{"ns":1}`: "field `ns`", `{"namespace":null}`: "field `namespace`", `{"\u006bey":1}`: "field `key`",
 		`{"value":` + strings.Repeat("[", 513) + strings.Repeat("]", 513) + `}`: "nested deeper than 512 levels",
 	} {
-		_, _, err := kv.ReadKVPut([]byte(body))
+		_, _, err := kv.ReadPut([]byte(body))
 		require.ErrorContains(t, err, text, body)
 		if !strings.Contains(body, `"value"`) {
-			_, _, err = kv.ReadKVDelete([]byte(body))
+			_, _, err = kv.ReadDelete([]byte(body))
 			require.ErrorContains(t, err, text, body)
 		}
 	}
 	for _, nothing := range []string{``, `null`, ` null `} {
-		members, _, err := kv.ReadKVDelete([]byte(nothing))
+		members, _, err := kv.ReadDelete([]byte(nothing))
 		require.NoError(t, err)
 		require.Empty(t, members)
-		_, _, err = kv.ReadKVPut([]byte(nothing))
+		_, _, err = kv.ReadPut([]byte(nothing))
 		require.Error(t, err)
 	}
 }
@@ -83,9 +83,9 @@ func TestListingOfKeys(t *testing.T) {
 func TestKeyResponsesAreRendered(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, `{"results":[1, 2]}`, string(wire.AppendResults(nil, []byte(`[1, 2]`))))
-	require.Equal(t, `{"ok":false,"reason":"kv_precondition"}`, string(kv.AppendKVLost(nil, kv.Lost{})))
+	require.Equal(t, `{"ok":false,"reason":"kv_precondition"}`, string(kv.AppendLost(nil, kv.Lost{})))
 	require.Equal(t, `{"ok":false,"reason":"kv_precondition","failedIndex":3,"kvReason":"absent","version":0,"value":null}`,
-		string(kv.AppendKVLost(nil, kv.Lost{Known: true, Index: 3, Reason: "absent"})))
+		string(kv.AppendLost(nil, kv.Lost{Known: true, Index: 3, Reason: "absent"})))
 	require.Equal(t, `{"ok":false,"reason":"kv_precondition","failedIndex":0,"kvReason":"version","version":9,"value":{"a": 1}}`,
-		string(kv.AppendKVLost(nil, kv.Lost{Known: true, Reason: "version", Version: 9, Value: json.RawMessage(`{"a": 1}`)})))
+		string(kv.AppendLost(nil, kv.Lost{Known: true, Reason: "version", Version: 9, Value: json.RawMessage(`{"a": 1}`)})))
 }

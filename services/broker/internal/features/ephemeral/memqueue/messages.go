@@ -21,8 +21,8 @@ const (
 	PolicyDropOldest = "dropOldest"
 )
 
-// EphemeralPop is the query of GET /api/v1/ephemeral/pop.
-type EphemeralPop struct {
+// Pop is the query of GET /api/v1/ephemeral/pop.
+type Pop struct {
 	Queue     string
 	Partition string // "" for all
 	Group     string
@@ -31,14 +31,14 @@ type EphemeralPop struct {
 	AutoAck   bool
 }
 
-// EphemeralAck settles one message, or asks for its redelivery.
-type EphemeralAck struct {
+// Ack settles one message, or asks for its redelivery.
+type Ack struct {
 	ID     string
 	Failed bool
 }
 
-// EphemeralMessage is one delivery from an ephemeral queue.
-type EphemeralMessage struct {
+// Message is one delivery from an ephemeral queue.
+type Message struct {
 	Partition string
 	Sequence  uint64
 	Attempts  int
@@ -47,10 +47,10 @@ type EphemeralMessage struct {
 
 // Size returns an upper bound of the rendered size of the message. The partition appears twice, and
 // escapes can double it.
-func (m *EphemeralMessage) Size() int { return 112 + 4*len(m.Partition) + len(m.Payload) }
+func (m *Message) Size() int { return 112 + 4*len(m.Partition) + len(m.Payload) }
 
-// EphemeralPopSize returns an upper bound of what AppendEphemeralPop appends.
-func EphemeralPopSize(queue string, messages []EphemeralMessage) int {
+// PopSize returns an upper bound of the size of a pop's response.
+func PopSize(queue string, messages []Message) int {
 	size := 32 + 2*len(queue)
 	for i := range messages {
 		size += messages[i].Size()
@@ -58,8 +58,8 @@ func EphemeralPopSize(queue string, messages []EphemeralMessage) int {
 	return size
 }
 
-// ParseEphemeralID splits a message id. The partition may contain colons.
-func ParseEphemeralID(id string) (epoch, partition string, sequence uint64, ok bool) {
+// ParseID splits a message id. The partition may contain colons.
+func ParseID(id string) (epoch, partition string, sequence uint64, ok bool) {
 	rest, ok := strings.CutPrefix(id, "e:")
 	epoch, rest, _ = strings.Cut(rest, ":")
 	last := strings.LastIndexByte(rest, ':')
@@ -67,14 +67,14 @@ func ParseEphemeralID(id string) (epoch, partition string, sequence uint64, ok b
 	return epoch, rest[:max(last, 0)], sequence, ok && last >= 0 && err == nil
 }
 
-// EphemeralOutcome is the result of one ack.
-type EphemeralOutcome uint8
+// Outcome is the result of one ack.
+type Outcome uint8
 
 // The outcomes.
 const (
-	OutcomeUnknown     EphemeralOutcome = iota // there is no such lease
-	OutcomeStale                               // the queue has lost its contents since the pop
-	OutcomeAcked                               // the message is settled
-	OutcomeRedelivered                         // the message is available again
-	OutcomeDropped                             // the message failed for the last time
+	OutcomeUnknown     Outcome = iota // there is no such lease
+	OutcomeStale                      // the queue has lost its contents since the pop
+	OutcomeAcked                      // the message is settled
+	OutcomeRedelivered                // the message is available again
+	OutcomeDropped                    // the message failed for the last time
 )

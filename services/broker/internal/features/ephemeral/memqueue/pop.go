@@ -11,7 +11,7 @@ import (
 // Pop delivers messages. If none is ready, it waits for up to req.Wait or until ctx ends, and then
 // returns none. A pop looks for messages and registers as a waiter under one lock, so it misses no
 // push. It creates a missing queue, but not one that is deleted while it waits.
-func (s *Store) Pop(ctx context.Context, key Key, req EphemeralPop, allowed Allowance) ([]EphemeralMessage, error) {
+func (s *Store) Pop(ctx context.Context, key Key, req Pop, allowed Allowance) ([]Message, error) {
 	p := popState{store: s, key: key, req: req, allowed: allowed}
 	s.lock()
 	defer s.mu.Unlock()
@@ -34,7 +34,7 @@ func (s *Store) Pop(ctx context.Context, key Key, req EphemeralPop, allowed Allo
 }
 
 // TryPop is Pop for as long as it need not wait. done is false if it would have to.
-func (s *Store) TryPop(key Key, req EphemeralPop, allowed Allowance) (_ []EphemeralMessage, done bool, _ error) {
+func (s *Store) TryPop(key Key, req Pop, allowed Allowance) (_ []Message, done bool, _ error) {
 	p := popState{store: s, key: key, req: req, allowed: allowed}
 	s.lock()
 	defer s.mu.Unlock()
@@ -47,7 +47,7 @@ func (s *Store) TryPop(key Key, req EphemeralPop, allowed Allowance) (_ []Epheme
 type popState struct {
 	store    *Store
 	key      Key
-	req      EphemeralPop
+	req      Pop
 	allowed  Allowance
 	deadline int64
 	firstAt  int64 // when it first saw a message of the current window
@@ -58,7 +58,7 @@ type popState struct {
 }
 
 // look returns the result of the pop, or the time until which it has to wait.
-func (p *popState) look() (_ []EphemeralMessage, until int64, err error) {
+func (p *popState) look() (_ []Message, until int64, err error) {
 	s := p.store
 	if !s.cfg.Owns(p.key) {
 		return nil, 0, ErrMoved
@@ -112,7 +112,7 @@ func (p *popState) readyAt() int64 {
 }
 
 // join returns the queue and the cursor of a pop, and creates what is missing.
-func (s *Store) join(key Key, req EphemeralPop, allowed Allowance) (*queue, *cursor, error) {
+func (s *Store) join(key Key, req Pop, allowed Allowance) (*queue, *cursor, error) {
 	q := s.find(key)
 	var g *group
 	if q != nil {
@@ -227,11 +227,11 @@ func (q *queue) ready(c *cursor, enough int) (n int) {
 
 // take delivers a batch: first the messages to repeat, then new ones. The batch is shorter if the
 // memory for leases runs out.
-func (q *queue) take(c *cursor, req EphemeralPop, allowed Allowance) (batch []EphemeralMessage, err error) {
+func (q *queue) take(c *cursor, req Pop, allowed Allowance) (batch []Message, err error) {
 	g := c.group
 	// add returns false if the batch is complete without m.
 	add := func(m *message, d *delivery) bool {
-		out := EphemeralMessage{Partition: m.partition.name, Sequence: uint64(m.seq), Payload: m.payload}
+		out := Message{Partition: m.partition.name, Sequence: uint64(m.seq), Payload: m.payload}
 		if len(batch) == req.Batch {
 			return false
 		}
@@ -295,8 +295,8 @@ func (q *queue) deliver(g *group, m *message, d *delivery, autoAck bool, allowed
 func seconds(n int) int64 { return int64(n) * int64(time.Second) }
 
 // Ack ends leases of a group, and returns an outcome for each ack. It creates nothing.
-func (s *Store) Ack(key Key, groupName string, acks []EphemeralAck) ([]EphemeralOutcome, error) {
-	outcomes := make([]EphemeralOutcome, len(acks))
+func (s *Store) Ack(key Key, groupName string, acks []Ack) ([]Outcome, error) {
+	outcomes := make([]Outcome, len(acks))
 	s.lock()
 	defer s.mu.Unlock()
 	if !s.cfg.Owns(key) {
@@ -309,7 +309,7 @@ func (s *Store) Ack(key Key, groupName string, acks []EphemeralAck) ([]Ephemeral
 		defer q.schedule()
 	}
 	for i, ack := range acks {
-		epoch, partition, number, ok := ParseEphemeralID(ack.ID)
+		epoch, partition, number, ok := ParseID(ack.ID)
 		switch seq := int64(number); {
 		case !ok:
 		case epoch != s.epoch, seq <= s.disownedAt && (q == nil || seq < q.id): // the queue may have moved away and back
@@ -321,7 +321,7 @@ func (s *Store) Ack(key Key, groupName string, acks []EphemeralAck) ([]Ephemeral
 	return outcomes, nil
 }
 
-func (q *queue) ack(d *delivery, partition string, failed bool) EphemeralOutcome {
+func (q *queue) ack(d *delivery, partition string, failed bool) Outcome {
 	switch {
 	case d == nil, d.lease == position{}, d.message.partition.name != partition:
 		return OutcomeUnknown

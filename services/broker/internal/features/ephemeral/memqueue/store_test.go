@@ -36,14 +36,14 @@ func (s *Store) push(queue, partition string, payloads ...string) error {
 	return s.Push(Key{Queue: queue}, partition, raw, Allowance{})
 }
 
-func (s *Store) pop(req EphemeralPop) ([]EphemeralMessage, error) {
+func (s *Store) pop(req Pop) ([]Message, error) {
 	req.Batch = max(req.Batch, 1)
 	return s.Pop(context.Background(), Key{Queue: req.Queue}, req, Allowance{})
 }
 
-func (s *Store) ack(queue, group string, m EphemeralMessage, failed bool) EphemeralOutcome {
+func (s *Store) ack(queue, group string, m Message, failed bool) Outcome {
 	id := "e:" + s.epoch + ":" + m.Partition + ":" + strconv.FormatUint(m.Sequence, 10)
-	outcomes, _ := s.Ack(Key{Queue: queue}, group, []EphemeralAck{{ID: id, Failed: failed}})
+	outcomes, _ := s.Ack(Key{Queue: queue}, group, []Ack{{ID: id, Failed: failed}})
 	return outcomes[0]
 }
 
@@ -57,7 +57,7 @@ func heap() int64 {
 // The tests of this package do not run in parallel, because this one measures the heap.
 func TestHeapStaysWithinTheLimit(t *testing.T) {
 	const small = 4 << 20
-	popping := func(s *Store, req EphemeralPop) error { _, err := s.pop(req); return err }
+	popping := func(s *Store, req Pop) error { _, err := s.pop(req); return err }
 	for name, c := range map[string]struct {
 		limit int64
 		least int // steps that must fit
@@ -68,21 +68,21 @@ func TestHeapStaysWithinTheLimit(t *testing.T) {
 			return s.Push(Key{uuid.New(), n}, "p", [][]byte{{'1'}}, Allowance{})
 		}},
 		"queues that pops create": {small, 1000, func(s *Store, n string) error {
-			return popping(s, EphemeralPop{Queue: n, Partition: n, Group: n})
+			return popping(s, Pop{Queue: n, Partition: n, Group: n})
 		}},
-		"groups":     {small, 1000, func(s *Store, n string) error { return popping(s, EphemeralPop{Group: n}) }},
+		"groups":     {small, 1000, func(s *Store, n string) error { return popping(s, Pop{Group: n}) }},
 		"partitions": {small, 1000, func(s *Store, n string) error { return s.push("q", n, "1") }},
-		"cursors":    {small, 1000, func(s *Store, n string) error { return popping(s, EphemeralPop{Partition: n}) }},
+		"cursors":    {small, 1000, func(s *Store, n string) error { return popping(s, Pop{Partition: n}) }},
 		"long names": {small, 100, func(s *Store, n string) error {
 			n += strings.Repeat("x", 449)
-			return popping(s, EphemeralPop{Queue: n, Partition: n, Group: n})
+			return popping(s, Pop{Queue: n, Partition: n, Group: n})
 		}},
 		"payloads just above a size class": {small, 50, func(s *Store, _ string) error { return s.push("q", "p", strings.Repeat("1", 32<<10+1)) }},
 		"redeliveries": {small, 1000, func(s *Store, n string) error {
 			if n == "0" {
 				_ = s.push("q", "p", "1", "2", "3")
 			}
-			batch, err := s.pop(EphemeralPop{Queue: "q", Group: n, Batch: 3})
+			batch, err := s.pop(Pop{Queue: "q", Group: n, Batch: 3})
 			for _, m := range batch {
 				s.ack("q", n, m, true)
 			}
@@ -115,7 +115,7 @@ func TestFullStoreCanBeDrainedAndFilledAgain(t *testing.T) {
 		}
 		require.Greater(t, pushed, 100)
 		for pushed > 0 {
-			batch, err := s.pop(EphemeralPop{Queue: "q", Batch: 1000})
+			batch, err := s.pop(Pop{Queue: "q", Batch: 1000})
 			require.NoError(t, err)
 			require.NotEmpty(t, batch)
 			for _, m := range batch {
@@ -130,7 +130,7 @@ func TestResponseIsBoundedInBytes(t *testing.T) {
 	s, third := newStore(1<<30), strings.Repeat("1", MaxPopBytes/3)
 	require.NoError(t, s.push("q", "p", third, third, third, strings.Repeat("1", MaxPopBytes+1)))
 	for _, want := range []int{2, 1, 1, 0} {
-		batch, err := s.pop(EphemeralPop{Queue: "q", Batch: 10})
+		batch, err := s.pop(Pop{Queue: "q", Batch: 10})
 		require.NoError(t, err)
 		require.Len(t, batch, want)
 	}
@@ -140,7 +140,7 @@ func TestGroupHoldsOnlyThePartitionsThatItReads(t *testing.T) {
 	s := newStore(1 << 20)
 	for _, name := range []string{"a", "b", "a", "b"} {
 		require.NoError(t, s.push("q", name, "1"))
-		_, err := s.pop(EphemeralPop{Queue: "q", Partition: name, Group: name, AutoAck: true})
+		_, err := s.pop(Pop{Queue: "q", Partition: name, Group: name, AutoAck: true})
 		require.NoError(t, err)
 	}
 	depth, err := s.Depth(Key{Queue: "q"}, "")
@@ -153,7 +153,7 @@ func TestOnePushServesAllWaitingPopsThatItCan(t *testing.T) {
 		s, served := newStore(1<<20), make(chan int, 5)
 		for range cap(served) {
 			go func() {
-				batch, _ := s.pop(EphemeralPop{Queue: "q", Wait: time.Second})
+				batch, _ := s.pop(Pop{Queue: "q", Wait: time.Second})
 				served <- len(batch)
 			}()
 		}
@@ -191,12 +191,12 @@ func TestWaitingPopsDoNotCreateADeletedQueue(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, began, parked := newStore(1<<20), time.Now(), new(atomic.Int32)
 				s.cfg.Park, s.cfg.Unpark = func() error { parked.Add(1); return nil }, func() { parked.Add(-1) }
-				_, err := s.pop(EphemeralPop{Queue: "q", Group: "stopped"})
+				_, err := s.pop(Pop{Queue: "q", Group: "stopped"})
 				require.NoError(t, err)
 				var pops sync.WaitGroup
 				for group, partition := range map[string]string{"all": "", "one": "p"} {
 					pops.Go(func() {
-						batch, err := s.pop(EphemeralPop{Queue: "q", Group: group, Partition: partition, Wait: time.Minute})
+						batch, err := s.pop(Pop{Queue: "q", Group: group, Partition: partition, Wait: time.Minute})
 						assert.Len(t, batch, c.messages)
 						assert.ErrorIs(t, err, c.err)
 					})
@@ -221,7 +221,7 @@ func TestRetainedMessagesAndIdleQueuesExpireWithoutACall(t *testing.T) {
 		s := newStore(1 << 20)
 		go s.Run(t.Context())
 		require.NoError(t, s.push("q", "p", "1"))
-		_, err := s.pop(EphemeralPop{Queue: "q", AutoAck: true})
+		_, err := s.pop(Pop{Queue: "q", AutoAck: true})
 		require.NoError(t, err)
 		time.Sleep(RetainFor - time.Second)
 		require.Positive(t, s.Stats().RetainedBytes)
@@ -240,7 +240,7 @@ func TestQueueThatMovesAwayAndBackIsEmpty(t *testing.T) {
 	require.NoError(t, s.Declare(key, defaults))
 	empty := s.used
 	require.NoError(t, s.push("q", "p", "1", "2"))
-	batch, _ := s.pop(EphemeralPop{Queue: "q"})
+	batch, _ := s.pop(Pop{Queue: "q"})
 	owned = false
 	require.ErrorIs(t, s.push("q", "p", "3"), ErrMoved)
 	require.Equal(t, []int{1, 0}, []int{s.Disown(), s.Disown()})
@@ -278,7 +278,7 @@ func TestRandomCallsKeepTheCountersExact(t *testing.T) {
 			case n < 60:
 				_ = s.push("q", pick("x", "y", "z"), pick("1", "1234567890"), "2")
 			case n < 190:
-				batch, _ := s.pop(EphemeralPop{Queue: "q", Group: group, Partition: pick("", "x", "x", "y", "y", "z", "z"), Batch: 1 + rng.IntN(5), AutoAck: n%4 == 0})
+				batch, _ := s.pop(Pop{Queue: "q", Group: group, Partition: pick("", "x", "x", "y", "y", "z", "z"), Batch: 1 + rng.IntN(5), AutoAck: n%4 == 0})
 				for _, m := range batch {
 					if at := [2]string{group, m.Partition}; m.Attempts == 0 {
 						require.Greater(t, m.Sequence, last[at])

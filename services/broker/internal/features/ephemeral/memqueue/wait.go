@@ -119,12 +119,12 @@ func (e *RoomError) Error() string { return fmt.Sprintf("the response needs %d b
 
 // batchLength returns how many messages the pop can take within its limits.
 func (p *popState) batchLength() (n int, err error) {
-	envelope, size, most := EphemeralPopSize(p.key.Queue, nil), 0, MaxPopBytes
+	envelope, size, most := PopSize(p.key.Queue, nil), 0, MaxPopBytes
 	if p.allowed.Shorten {
 		most = min(most, p.allowed.Room-envelope)
 	}
 	for m := range p.queue.upcoming(p.cursor) {
-		out := EphemeralMessage{Partition: m.partition.name, Payload: m.payload}
+		out := Message{Partition: m.partition.name, Payload: m.payload}
 		if n > 0 && size+out.Size() > most {
 			break
 		}
