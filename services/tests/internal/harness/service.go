@@ -37,6 +37,13 @@ func newService(name, path, ready string, env []string) *service {
 
 // launch starts the process.
 func (s *service) launch() (err error) {
+	if s.proc != nil {
+		select {
+		case <-s.proc.Done():
+		default: // a second process would fail to bind, while the first one passes for it
+			return fmt.Errorf("%s is still running: stop it before a restart", s.name)
+		}
+	}
 	s.proc, err = process.Start(s.name, s.path, s.env, s.log)
 	return err
 }
