@@ -98,6 +98,13 @@ func (c *Client) SQSDefinition(ctx context.Context, queue string) (SQSDefinition
 // that is empty returns to its default. So does an omitted one, except the retention period, the redrive policies,
 // and the delay and deduplication of a FIFO queue.
 func (c *Client) SetSQSDefinition(ctx context.Context, queue string, d SQSDefinition) (SQSDefinition, error) {
+	for _, texts := range []map[string]string{d.Attributes, d.Tags} {
+		for name, value := range texts {
+			if err := checkUTF8(name, value); err != nil {
+				return SQSDefinition{}, err
+			}
+		}
+	}
 	return callFor[SQSDefinition](ctx, c, Request{Method: http.MethodPut, Path: Path(queuePath+"/sqs", queue), Body: d, Idempotent: true})
 }
 
