@@ -96,7 +96,7 @@ func TestLimitsAreSetReadAndDeleted(t *testing.T) {
 	o.limit(`{"ratePerSecond":1}`)
 	o.b.Delete(t, groupPath(o.group))
 	require.Subset(t, getObject(t, o.b, path), none)
-	require.False(t, harness.Value[bool](t, o.b.DB, `SELECT has_pauses FROM queen.queues WHERE name = $1`, o.queue))
+	require.False(t, harness.Value[bool](t, o.b.DB, `SELECT has_limits FROM queen.queues WHERE name = $1`, o.queue))
 }
 
 func TestEveryKindOfPopKeepsToTheLimits(t *testing.T) {

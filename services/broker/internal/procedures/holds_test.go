@@ -48,6 +48,40 @@ func TestAQueueWithAPauseAlwaysHasItsFlag(t *testing.T) {
 	require.False(t, b.hasPauses())
 }
 
+func TestPausesAndLimitsEachHaveTheirFlag(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	b.lay("q", "p", laid{0, 10, hour, nil})
+	b.registered("q", "g")
+	requireFlags := func(pauses, limits bool) {
+		t.Helper()
+		var got [2]bool
+		b.One([]any{&got[0], &got[1]}, `SELECT has_pauses, has_limits FROM queen.queues`)
+		require.Equal(t, [2]bool{pauses, limits}, got)
+	}
+	limit := func(rate any) {
+		b.Exec(`SELECT queen.log_set_limits_v1($1, 'q', 'g', $2, 2, NULL, NULL)`, store.DefaultTenant(), rate)
+	}
+
+	limit(0.001)
+	requireFlags(false, true)
+	b.Pause("q", "g", "other", nil)
+	requireFlags(true, true)
+	_, err := b.store.ResumePartition(t.Context(), scopeOf("g", "other"))
+	require.NoError(t, err)
+	requireFlags(false, true)
+
+	// Generation 8 marks a limit as a pause.
+	b.Exec(`UPDATE queen.queues SET has_pauses = TRUE, has_limits = FALSE`)
+	require.Equal(t, []span{{"p", 0, 1}}, b.wildcard("q", popArgs("g", 10)), "the burst")
+	b.Exec(purgePauses)
+	requireFlags(false, true)
+
+	b.Pause("q", "g", "other", nil)
+	limit(nil)
+	requireFlags(true, false)
+}
+
 func TestManyHaltedPartitionsAreListedAndResumedInSteps(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
