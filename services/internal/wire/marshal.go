@@ -20,7 +20,7 @@ func MembersOf(object []byte) Members { return Members{object} }
 // The rules of encoding/json keep the repeated names and the escapes of a payload, and its struct tags keep their meaning.
 var marshalOptions = json.JoinOptions(jsonv1.DefaultOptionsV1(), jsontext.EscapeForHTML(false), jsontext.EscapeForJS(false))
 
-// Marshal encodes a response.
+// Marshal encodes a response. It removes the white space from raw values.
 func Marshal(response any) ([]byte, error) { return json.Marshal(response, marshalOptions) }
 
 // MarshalLarge is Marshal for a response of up to size bytes, which it allocates once. A buffer that grows needs

@@ -2,6 +2,9 @@ package wire
 
 import (
 	"encoding/binary"
+	"encoding/json"
+	"maps"
+	"slices"
 
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/google/uuid"
@@ -17,6 +20,18 @@ func AppendString(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	dst = append(dst, s...)
 	return append(dst, '"')
+}
+
+// AppendObject renders an object, with its names in order. Unlike Marshal, it keeps the white space within the values.
+func AppendObject(dst []byte, members map[string]json.RawMessage) []byte {
+	dst = append(dst, '{')
+	for i, name := range slices.Sorted(maps.Keys(members)) {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		dst = append(append(AppendString(dst, name), ':'), members[name]...)
+	}
+	return append(dst, '}')
 }
 
 // needsNoEscape reports whether s is printable ASCII that needs no escaping. It tests eight bytes at

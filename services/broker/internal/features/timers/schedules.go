@@ -54,7 +54,7 @@ func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queu
 	case put.Status == ScheduleAbsent:
 		return nil, overQuota
 	}
-	return wire.Marshal(scheduleView{wire.MembersOf(put.View), in.Payload})
+	return withPayload(put.View, in.Payload)
 }
 
 // validated is a schedule with its parsed timing. Both fields are nil for an interval.
@@ -121,7 +121,7 @@ func (s *Schedules) Get(ctx context.Context, tenant uuid.UUID, queue, key string
 			return nil, fmt.Errorf("decrypt the payload: %w", err)
 		}
 	}
-	return wire.Marshal(scheduleView{wire.MembersOf(stored.View), stored.Payload})
+	return withPayload(stored.View, stored.Payload)
 }
 
 // Delete deletes a schedule and reports whether it existed. Switches and quotas do not apply.
@@ -129,8 +129,12 @@ func (s *Schedules) Delete(ctx context.Context, tenant uuid.UUID, queue, key str
 	return s.database().DeleteSchedule(ctx, tenant, queue, key)
 }
 
-// scheduleView is a schedule in a response. The database cannot add the payload, which may be encrypted.
-type scheduleView struct {
-	wire.Members
-	Payload json.RawMessage `json:"payload"`
+// withPayload returns the members of a schedule and its payload. The database cannot add that, because it may be encrypted.
+func withPayload(view, payload []byte) (json.RawMessage, error) {
+	members := map[string]json.RawMessage{}
+	if err := json.Unmarshal(view, &members); err != nil {
+		return nil, fmt.Errorf("read the schedule: %w", err)
+	}
+	members["payload"] = payload
+	return wire.AppendObject(nil, members), nil
 }
