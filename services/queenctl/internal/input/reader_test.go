@@ -94,7 +94,7 @@ func TestAFaultNamesItsLine(t *testing.T) {
 		{text: "{}\n{},\n", before: 1, err: "line 2: not valid JSON"},
 		{text: "{}\n\"\xe9\"\n", before: 1, err: "line 2: the text is not valid UTF-8"},
 		{text: "[\"\uFFFD\",\"\xe9\",{}]", options: Options{Format: JSONArray}, before: 1, err: "line 1: the text is not valid UTF-8"},
-		{text: inUTF16("\uFEFFa,b\n1,2", false) + "3", err: "line 2: the text is not valid UTF-16LE"},
+		{text: inUTF16("\uFEFFa,b\n1,2", false) + "3", err: "line 2: the text is not valid UTF-16LE: it has half of a surrogate pair, or ends within a character"},
 		{text: inUTF16("\uFEFF1\n", true) + "\x00", before: 1, err: "line 2: the text is not valid UTF-16BE"},
 		{text: inUTF16("1\n2", false), err: "UTF-16 without a byte order mark"},
 		{text: inUTF16("a,b\n1,2", true), options: Options{Format: CSV}, err: "UTF-16 without a byte order mark"},
@@ -154,19 +154,23 @@ func TestInvalidTextIsRejectedInEveryEncoding(t *testing.T) {
 		{"WINDOWS-1252", "", "\x81", plain, charmap.Windows1252},
 		{"SHIFT_JIS", "", "\xff", plain, japanese.ShiftJIS},
 	} {
+		cause := "line 3: the text is not valid " + c.name
+		if strings.HasPrefix(c.name, "UTF-16") {
+			cause += ": it has half of a surrogate pair, or ends within a character"
+		}
 		// Each layout has one good record, and then the damage at the @ on line 3.
 		for _, layout := range []string{"1\n\n\"@\"\n", "1\n\n@", "1\n\n2@\n", "1\n[\n \"@\"\n]", "[\n\n1,\"@\"]", "[\n1\n]@", "a,b\n1,2\n3,@", "a,b\n1,2\n\"@\n\",4"} {
 			before, after, _ := strings.Cut(layout, "@")
 			saved := c.encode(c.mark+before) + c.damage + c.encode(after)
 			for _, r := range []io.Reader{strings.NewReader(saved), iotest.OneByteReader(strings.NewReader(saved))} {
 				got, err := readAll(r, Options{Encoding: c.given})
-				require.EqualError(t, err, "line 3: the text is not valid "+c.name, "%q", saved)
+				require.EqualError(t, err, cause, "%q", saved)
 				require.ErrorIs(t, err, ErrEncoding)
 				require.Len(t, got, 1, "%q", saved)
 			}
 			if c.given == nil {
 				_, err := ReadFile(Stdin, strings.NewReader(saved))
-				require.ErrorContains(t, err, "standard input, line 3: the text is not valid "+c.name, "%q", saved)
+				require.ErrorContains(t, err, "standard input, "+cause, "%q", saved)
 			}
 		}
 	}

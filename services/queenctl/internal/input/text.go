@@ -97,7 +97,11 @@ func decode(r io.Reader, from encoding.Encoding) (text io.Reader, errDamaged err
 		}
 	}
 	name, _ := htmlindex.Name(from)
-	return transform.NewReader(source, strictDecoder{from.NewDecoder(), from.NewEncoder()}), fmt.Errorf("%w %s", ErrEncoding, strings.ToUpper(name))
+	errDamaged = fmt.Errorf("%w %s", ErrEncoding, strings.ToUpper(name))
+	if strings.HasPrefix(name, "utf-16") {
+		errDamaged = fmt.Errorf("%w: it has half of a surrogate pair, or ends within a character", errDamaged)
+	}
+	return transform.NewReader(source, strictDecoder{from.NewDecoder(), from.NewEncoder()}), errDamaged
 }
 
 // strictDecoder writes damageMark where a decoder of x/text has replaced invalid input with U+FFFD, which none of them
