@@ -8,7 +8,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/queenmq/queen/services/internal/logging"
 )
@@ -72,12 +71,4 @@ func Between(name string, value, low, high int) error {
 		return nil
 	}
 	return &ValueError{Name: name, Value: strconv.Itoa(value), Allowed: boundsText(false, int64(low), int64(high))}
-}
-
-// MillisBetween is Between for a duration.
-func MillisBetween(name string, value, low, high time.Duration) error {
-	if value >= low && value <= high {
-		return nil
-	}
-	return &ValueError{Name: name, Value: strconv.FormatInt(value.Milliseconds(), 10), Allowed: boundsText(true, low.Milliseconds(), high.Milliseconds())}
 }

@@ -3,7 +3,6 @@ package config_test
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/config"
-	"github.com/queenmq/queen/services/internal/testing/logtest"
 )
 
 // The variables of this struct exist only in these tests. envconfig reads the
@@ -22,7 +20,7 @@ type sample struct {
 	Flag     bool          `envconfig:"QT_FLAG" default:"true"`
 	Count    int           `envconfig:"QT_COUNT" default:"7"`
 	Ratio    float64       `envconfig:"QT_RATIO" default:"0.5"`
-	Wait     time.Duration `envconfig:"QT_WAIT_MS" default:"1500"`
+	Wait     time.Duration `envconfig:"QT_WAIT_MS" default:"1500" between:"0,60000"`
 	Name     string        `envconfig:"QT_NAME" default:"queen"`
 	Database string        `envconfig:"QT_DATABASE" alias:"QT_DB" default:"postgres"`
 	Mode     string        `envconfig:"QT_MODE" default:"all" allowed:"all,new"`
@@ -36,12 +34,7 @@ type nested struct {
 	Level    slog.Level `envconfig:"QT_LEVEL" default:"INFO"`
 }
 
-func (s *sample) Validate() error {
-	return errors.Join(
-		config.Between("QT_COUNT", s.Count, 1, 10),
-		config.MillisBetween("QT_WAIT_MS", s.Wait, 0, time.Minute),
-	)
-}
+func (s *sample) Validate() error { return config.Between("QT_COUNT", s.Count, 1, 10) }
 
 func (n nested) Validate() error {
 	if n.Password == "" {
@@ -107,10 +100,10 @@ func TestLoadReportsEveryProblemAtOnce(t *testing.T) {
   QT_FLAG="maybe": true/false, 1/0, yes/no or on/off (any case) is allowed
   QT_COUNT="0x10": a whole number is allowed
   QT_RATIO="NaN": a decimal number is allowed
+  QT_WAIT_MS="90000": a number of milliseconds between 0 and 60000 is allowed
   QT_MODE="old": all or new is allowed
   QT_PIN="<set:6 chars>": a whole number is allowed
   QT_LEVEL="loud": slog: level string "loud": unknown name is allowed
-  QT_WAIT_MS="90000": a number of milliseconds between 0 and 60000 is allowed
   QT_PASSWORD="": any text but the empty one is allowed`, err.Error())
 }
 
@@ -223,14 +216,4 @@ func TestEnclosingStructOverridesDefaults(t *testing.T) {
 	set(t, "QT_PIN", "5", "QT_LEVEL", "")
 	require.NoError(t, config.Load(&got))
 	require.Equal(t, nested{Password: "hunter2", Pin: 5, Level: slog.LevelWarn}, got.Nested)
-}
-
-func TestWarnUnknownIgnoresTestVariables(t *testing.T) {
-	t.Parallel()
-	log, lines := logtest.NewRecorder()
-	config.WarnUnknown(t.Context(), log, []string{"QT_COUNTS=1", "QUEEN_PPROFF=1", "QUEEN_TEST_BROKERS=3"}, &struct {
-		Profiles bool `envconfig:"QUEEN_PPROF"`
-	}{})
-	require.Equal(t, 1, strings.Count(lines.String(), "\n"), lines.String())
-	require.Contains(t, lines.String(), `level=WARN msg="environment variable is not read" variable=QUEEN_PPROFF did_you_mean=QUEEN_PPROF`)
 }

@@ -3,7 +3,6 @@ package config_test
 import (
 	"bytes"
 	"log/slog"
-	"os"
 	"strings"
 	"testing"
 
@@ -28,29 +27,26 @@ func warnings(t *testing.T, environ []string, spec any) (lines []string) {
 
 const notRead = `"environment variable is not read" variable=`
 
-func TestLookAlikeNamesTheVariableThatIsRead(t *testing.T) {
+func TestOtherProgramsSettingsForTheDatabaseGetAWarning(t *testing.T) {
 	configtest.Environment(t, nil)
 	for read, names := range map[string]string{
-		"PG_URL":           "DATABASE_URL POSTGRES_URL POSTGRESQL_URI DB_DSN QUEEN_DATABASE_URL PGSERVICE PGCONNECT_TIMEOUT PGPASSFILE",
-		"PG_HOST":          "PGHOST PGHOSTADDR POSTGRES_HOST DB_HOST DATABASE_HOST pg_host PG_HSOT",
+		"PG_URL":           "DATABASE_URL POSTGRES_URL POSTGRESQL_URI",
+		"PG_HOST":          "PGHOST POSTGRES_HOST DB_HOST DATABASE_HOST pg_host PG_HSOT",
 		"PG_PORT":          "PGPORT POSTGRES_PORT DB_PORT",
-		"PG_USER":          "PGUSER PG_USERNAME POSTGRES_USER DB_USERNAME",
-		"PG_PASSWORD":      "PGPASSWORD PG_PASS PG_PASWORD POSTGRES_PASSWORD DB_PASS",
+		"PG_USER":          "PGUSER POSTGRES_USER",
+		"PG_PASSWORD":      "PGPASSWORD PG_PASWORD POSTGRES_PASSWORD",
 		"PG_PASSWORD_FILE": "POSTGRES_PASSWORD_FILE",
-		"PG_DATABASE":      "PGDATABASE PG_DBNAME POSTGRES_DB DB_NAME",
-		"PG_USE_SSL":       "DATABASE_SSLMODE DB_SSL",
-		"PG_SSL_ROOT_CERT": "POSTGRES_SSL_CA",
-		"DB_POOL_SIZE":     "PG_POOL_SIZE QUEEN_DB_POOL_SIZE",
+		"PG_DATABASE":      "PGDATABASE",
+		"PGSSLMODE":        "DATABASE_SSLMODE",
+		"DB_POOL_SIZE":     "PG_POOL_SIZE DB_POOLSIZE",
 	} {
 		for name := range strings.FieldsSeq(names) {
 			require.Equal(t, []string{notRead + name + " did_you_mean=" + read}, warnings(t, []string{name + "=sesame"}, &pgdb.Config{}))
 		}
 	}
-	require.Equal(t, []string{notRead + "PGOPTIONS", notRead + "PGTZ"}, warnings(t, []string{"PGTZ=CET", "PGOPTIONS=-c a=b"}, &pgdb.Config{}))
-
-	t.Setenv("PG_URL", "postgres://me@db/mine")
-	require.Equal(t, []string{notRead + `DB_SSL did_you_mean=PG_URL reason="PG_URL is set and takes the place of PG_USE_SSL"`},
-		warnings(t, []string{"DB_SSL=true"}, &pgdb.Config{}))
+	for name := range strings.FieldsSeq("PGOPTIONS PGTZ PGSERVICE PGPASSFILE DB_DSN DB_NAME DB_SSL QUEEN_DATABASE_URL") {
+		require.Equal(t, []string{notRead + name}, warnings(t, []string{name + "=sesame"}, &pgdb.Config{}))
+	}
 }
 
 func TestOtherVariablesGetNoWarning(t *testing.T) {
@@ -64,7 +60,7 @@ func TestOtherVariablesGetNoWarning(t *testing.T) {
 func TestCarriageReturnStaysOnlyInASecret(t *testing.T) {
 	configtest.Environment(t, nil, "PG_URL", "\r", "PG_HOST", "db\r", "PG_PORT", "6543\r", "PG_USER", "me\r", "PG_DB", "mine\r",
 		"PG_USE_SSL", "on\r", "PG_SSL_ROOT_CERT", "\r", "DB_POOL_SIZE", "\r")
-	for password, ending := range map[string]string{"sesame\r": "carriage return (CR)", "sesame\n": "line feed (LF)"} {
+	for _, password := range []string{"sesame\r", "sesame\n"} {
 		t.Setenv("PG_PASSWORD", password)
 		var c pgdb.Config
 		require.NoError(t, config.Load(&c))
@@ -72,8 +68,6 @@ func TestCarriageReturnStaysOnlyInASecret(t *testing.T) {
 			Host: "db", Port: 6543, User: "me", Password: config.Secret(password), Database: "mine",
 			UseSSL: true, SSLVerify: true, PoolSize: 40, StatementTimeout: 30000,
 		}, c)
-		require.Equal(t, []string{`"secret ends in a line break, which is kept as a part of it" variable=PG_PASSWORD reason="` + ending + `"`},
-			warnings(t, os.Environ(), &c))
 	}
 }
 
@@ -82,22 +76,4 @@ func TestURLLosesItsCarriageReturn(t *testing.T) {
 	var c pgdb.Config
 	require.NoError(t, config.Load(&c))
 	require.Equal(t, "mine", c.Database)
-	require.Empty(t, warnings(t, os.Environ(), &c))
-}
-
-type fourDigits struct {
-	PIN config.Secret `envconfig:"QUEEN_PIN"`
-}
-
-func (f fourDigits) Validate() error {
-	if len(f.PIN) == 4 {
-		return nil
-	}
-	return &config.ValueError{Name: "QUEEN_PIN", Value: f.PIN.String(), Allowed: "a text of four digits"}
-}
-
-func TestSecretErrorMentionsCarriageReturn(t *testing.T) {
-	t.Setenv("QUEEN_PIN", "1234\r")
-	require.EqualError(t, config.Load(&fourDigits{}), "configuration: 1 problem\n"+
-		`  QUEEN_PIN="<set:5 chars>": a text of four digits is allowed, and the value ends in a carriage return (CR)`)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/kelseyhightower/envconfig"
@@ -110,37 +111,20 @@ func (f field) isString() bool {
 // aliases.
 func (f field) source() (string, bool) {
 	for _, name := range append([]string{f.name}, f.aliases...) {
-		v, ok := os.LookupEnv(name)
-		if !ok {
-			continue
-		}
-		if strings.TrimSpace(v) != "" || f.isString() && f.aliases == nil {
+		if _, set := os.LookupEnv(name); Given(name) || set && f.isString() && f.aliases == nil {
 			return name, true
 		}
 	}
 	return f.name, false
 }
 
-// replacement returns a variable that replaces this one and is set, or "".
-func (f field) replacement() string {
-	for _, name := range f.without {
-		if TrimCR(os.Getenv(name)) != "" {
-			return name
-		}
-	}
-	return ""
-}
-
-// conflict returns an error if both this variable and its replacement are set.
+// conflict returns an error if both this variable and one that replaces it are set.
 func (f field) conflict() error {
-	if f.replacement() == "" {
-		return nil
+	name, _ := f.source()
+	if i := slices.IndexFunc(f.without, Given); i >= 0 && Given(name) {
+		return fmt.Errorf("%s and %s are both set: only one of them is allowed", name, f.without[i])
 	}
-	name, given := f.source()
-	if !given || strings.TrimSpace(os.Getenv(name)) == "" {
-		return nil
-	}
-	return fmt.Errorf("%s and %s are both set: only one of them is allowed", name, f.replacement())
+	return nil
 }
 
 // load sets the field to its variable, or else to its default. An invalid value leaves the default too, so that

@@ -41,9 +41,6 @@ func Load(specs ...any) error {
 	if problems = append(problems, nearMisses(os.Environ(), specs)...); len(problems) == 0 {
 		return nil
 	}
-	for i := range problems {
-		problems[i] = explainLineEnd(problems[i], specs)
-	}
 	return &Error{Problems: problems}
 }
 

@@ -15,16 +15,13 @@ func (s Secret) Reveal() string { return string(s) }
 // String returns the masked value.
 func (s Secret) String() string { return mask(string(s)) }
 
-// GoString masks the value for %#v.
-func (s Secret) GoString() string { return mask(string(s)) }
-
 // MarshalText masks the value for encoders.
 func (s Secret) MarshalText() ([]byte, error) { return []byte(mask(string(s))), nil }
 
 // LogValue masks the value for slog.
 func (s Secret) LogValue() slog.Value { return slog.StringValue(mask(string(s))) }
 
-// Format covers the verbs that would reach the underlying string, such as %x and %q.
+// Format covers the verbs that would reach the underlying string, such as %x and %#v.
 func (s Secret) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte(mask(string(s)))) }
 
 func mask(s string) string {

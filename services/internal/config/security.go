@@ -53,7 +53,7 @@ func nearMisses(environ []string, specs []any) (problems []error) {
 	known := knownVariables(specs)
 	values := unread(environ, known)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		row := cmp.Or(securityRow(name, known), securityRow(nearest(strings.ToUpper(name), known, maxTypoDistance), known))
+		row := cmp.Or(securityRow(name, known), securityRow(nearest(name, known, maxTypoDistance), known))
 		if row != "" && strings.TrimSpace(values[name]) != "" {
 			problems = append(problems, fmt.Errorf("%+q is not a setting, but resembles the security setting %s: correct its name, or unset it",
 				name, mostAlike(name, row, known)))

@@ -71,3 +71,7 @@ func ParseBool(text string) (bool, error) {
 	}
 	return false, errors.New("true/false, 1/0, yes/no or on/off (any case)")
 }
+
+// TrimCR removes the carriage return that an environment file saved on Windows leaves at the end of each value.
+// It would become a part of a folder's name or of a claim's.
+func TrimCR(value string) string { return strings.TrimRight(value, "\r") }

@@ -41,8 +41,8 @@ func (c Config) Keyring() (*envelope.Keyring, error) {
 	if text := c.Key.Reveal(); text != "" {
 		if current, err = envelope.ParseKey(text); err != nil {
 			allowed := "64 hexadecimal digits or nothing"
-			if strings.Trim(text, " \t") != text { // the loader explains a line break
-				allowed = "64 hexadecimal digits without a blank"
+			if strings.TrimSpace(text) != text { // the masked value does not show it
+				allowed = "64 hexadecimal digits without a blank or a line break"
 			}
 			problems = append(problems, keyError(err, keyVariable, c.Key, allowed))
 		}

@@ -25,7 +25,7 @@ func TestKeyring(t *testing.T) {
 		"too short":          {key: a[2:], problem: "64 hexadecimal digits"},
 		"too long":           {key: a + "ab", problem: "64 hexadecimal digits"},
 		"not hexadecimal":    {key: a[1:] + "x", problem: "QUEEN_ENCRYPTION_KEY"},
-		"a line break":       {key: a + "\n", problem: "64 hexadecimal digits"},
+		"a line break":       {key: a + "\n", problem: "64 hexadecimal digits without a blank or a line break"},
 		"a blank":            {key: a + " ", problem: "without a blank"},
 		"a bad second entry": {old: a + "," + b[1:], problem: "entry 2"},
 	} {

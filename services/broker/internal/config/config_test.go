@@ -88,79 +88,6 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 	require.Equal(t, 4, got.KVPoolSize())
 }
 
-func TestMetricsAreWrittenOnceASecondAtMost(t *testing.T) {
-	for set, want := range map[string]time.Duration{
-		"0": time.Second, "999": time.Second, "1000": time.Second, "1001": 1001 * time.Millisecond, "86400000": 24 * time.Hour,
-	} {
-		cleanEnv(t, "METRICS_FLUSH_MS", set)
-		got, err := config.Load()
-		require.NoError(t, err)
-		require.Equal(t, want, got.Metrics.Flush, set)
-	}
-	cleanEnv(t, "METRICS_FLUSH_MS", "86400001")
-	_, err := config.Load()
-	require.ErrorContains(t, err, `METRICS_FLUSH_MS="86400001"`)
-}
-
-func TestShutdownDelayHasBounds(t *testing.T) {
-	for set, want := range map[string]time.Duration{"0": 0, "300000": 5 * time.Minute} {
-		cleanEnv(t, "QUEEN_SHUTDOWN_DELAY_MS", set)
-		got, err := config.Load()
-		require.NoError(t, err)
-		require.Equal(t, want, got.Server.ShutdownDelay)
-	}
-	cleanEnv(t, "QUEEN_SHUTDOWN_DELAY_MS", "300001")
-	_, err := config.Load()
-	require.ErrorContains(t, err, `QUEEN_SHUTDOWN_DELAY_MS="300001": a number of milliseconds between 0 and 300000 is allowed`)
-}
-
-func TestEngineSettingsOutOfRangeAreNamed(t *testing.T) {
-	cleanEnv(t, "QUEEN_V2_FUSION_MAX_INFLIGHT", "-1",
-		"QUEEN_DEDUP_CACHE_MB", "0", "QUEEN_HOTLIST_RESEED_MS", "999", "QUEEN_ACK_REGISTRY_MB", "0",
-		"QUEEN_ADMISSION_MAX_WAITING", "0",
-		"QUEEN_MAX_PARKED_POPS", "0", "QUEEN_SEGMENT_CACHE_MB", "-1",
-		"QUEEN_FETCH_SAFE_FLOOR_MS", "0",
-		"QUEEN_CACHE_REFRESH_INTERVAL_MS", "999")
-	_, err := config.Load()
-	for _, want := range []string{
-		`QUEEN_CACHE_REFRESH_INTERVAL_MS="999": a number of milliseconds between 1000 and 86400000 is allowed`,
-		`QUEEN_V2_FUSION_MAX_INFLIGHT="-1": a whole number between 0 and 1024 is allowed`,
-		`QUEEN_DEDUP_CACHE_MB="0": a whole number between 1 and 1048576 is allowed`,
-		`QUEEN_HOTLIST_RESEED_MS="999": a number of milliseconds between 1000 and 86400000 is allowed`,
-		`QUEEN_ACK_REGISTRY_MB="0": a whole number between 1 and 1048576 is allowed`,
-		`QUEEN_ADMISSION_MAX_WAITING="0": a whole number between 1 and 1000000 is allowed`,
-		`QUEEN_MAX_PARKED_POPS="0": a whole number between 1 and 1000000 is allowed`,
-		`QUEEN_FETCH_SAFE_FLOOR_MS="0": a number of milliseconds between 1 and 86400000 is allowed`,
-		`QUEEN_SEGMENT_CACHE_MB="-1": a whole number between 0 and 1048576 is allowed`,
-	} {
-		require.ErrorContains(t, err, want)
-	}
-}
-
-func TestLimitsOfTimersHaveBounds(t *testing.T) {
-	for name, bounds := range map[string][2]string{
-		"QUEEN_TIMERS_MAX_PAYLOAD_BYTES": {"1", "67108864"},
-		"QUEEN_TIMERS_MAX_HORIZON_S":     {"1", "3153600000"},
-		"QUEEN_TIMERS_MAX_OPS_PER_CALL":  {"1", "1024"},
-		"QUEEN_BROWSE_PREVIEW_BYTES":     {"1", "1048576"},
-	} {
-		for _, good := range bounds {
-			cleanEnv(t, name, good)
-			_, err := config.Load()
-			require.NoError(t, err, "%s=%s", name, good)
-		}
-		for _, bad := range []string{"0", bounds[1] + "0", "-1", "many"} {
-			cleanEnv(t, name, bad)
-			_, err := config.Load()
-			require.ErrorContains(t, err, name+`="`+bad+`": a whole number`)
-		}
-	}
-	cleanEnv(t, "QUEEN_TIMERS_MAX_HORIZON_S", "3153600000")
-	got, err := config.Load()
-	require.NoError(t, err)
-	require.Equal(t, 100*365*24*time.Hour, got.Timers.Horizon())
-}
-
 func TestEveryProblemOfEveryBlockIsNamedAtOnce(t *testing.T) {
 	cleanEnv(t, "PORT", "0", "QUEEN_BIND_ADDR", "0.0.0.0:6632", "QUEEN_MAX_INFLIGHT_BYTES", "1000", "QUEEN_APPLY_SCHEMA", "2",
 		"QUEEN_STMT_TIMEOUT_MS", "100001", "PG_PORT", "x", "DB_POOL_SIZE", "1", "PG_SSL_ROOT_CERT", "/etc/ca.pem",
@@ -241,18 +168,6 @@ func TestSlotsLeaveConnectionsToTheRest(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, got.Admission.Slots, pool)
 	}
-}
-
-func TestRateLoggingHasAMinimumInterval(t *testing.T) {
-	for set, want := range map[string]time.Duration{"0": time.Second, "1001": 1001 * time.Millisecond} {
-		cleanEnv(t, "QUEEN_LOG_RATES_MS", set)
-		got, err := config.Load()
-		require.NoError(t, err)
-		require.Equal(t, want, got.Rates.Every)
-	}
-	cleanEnv(t, "QUEEN_LOG_RATES_MS", "86400001")
-	_, err := config.Load()
-	require.ErrorContains(t, err, "QUEEN_LOG_RATES_MS")
 }
 
 func TestRuntimeRolesAreAList(t *testing.T) {

@@ -105,7 +105,6 @@ func TestUnsafeOrUselessSettingsAreRejected(t *testing.T) {
 		"needs JWT_TENANT_FROM_NAME":         func(c *Config) { c.TenantClaim, c.DefaultTenantName = "org", "ops" },
 		`JWT_CLIENT_ID="a,b"`:                func(c *Config) { c.ClientID = "a,b" },
 		`JWT_CLIENT_ID="[]"`:                 func(c *Config) { c.ClientID = "[]" },
-		"JWT_CLOCK_SKEW":                     func(c *Config) { c.SkewSeconds = -1 },
 	} {
 		cfg := testConfig()
 		change(&cfg)

@@ -17,12 +17,6 @@ import (
 // token is enough to guess a short secret offline.
 const MinSecretBytes = 32
 
-const (
-	maxRefreshSeconds = 7 * 24 * 3600
-	maxSkewSeconds    = 24 * 3600
-	maxJWKSTimeout    = time.Minute
-)
-
 // Config holds the settings of authentication and tenancy.
 type Config struct {
 	// Enabled is also set by any other setting of tokens. Disabled is set if the variable is false.
@@ -35,14 +29,14 @@ type Config struct {
 	// PublicKey holds one or more PEM blocks. If it is set, JWKSURL is not used.
 	PublicKey          string        `envconfig:"JWT_PUBLIC_KEY"`
 	JWKSURL            Endpoint      `envconfig:"JWT_JWKS_URL"`
-	JWKSRefreshSeconds int           `envconfig:"JWT_JWKS_REFRESH_INTERVAL" default:"3600"`
-	JWKSTimeout        time.Duration `envconfig:"JWT_JWKS_TIMEOUT_MS" default:"5000"`
+	JWKSRefreshSeconds int           `envconfig:"JWT_JWKS_REFRESH_INTERVAL" default:"3600" between:"1,604_800"`
+	JWKSTimeout        time.Duration `envconfig:"JWT_JWKS_TIMEOUT_MS" default:"5000" between:"1,60_000"`
 	// JWKSCACert is the path of the PEM certificates that the endpoint's certificate must chain to.
 	JWKSCACert string `envconfig:"JWT_JWKS_CA_CERT"`
 
 	Issuer      string `envconfig:"JWT_ISSUER"`
 	Audience    string `envconfig:"JWT_AUDIENCE"`
-	SkewSeconds int    `envconfig:"JWT_CLOCK_SKEW" default:"30"`
+	SkewSeconds int    `envconfig:"JWT_CLOCK_SKEW" default:"30" between:"0,86_400"`
 	// ClientID holds the accepted values of the claim client_id, for issuers that set no audience.
 	ClientID Values `envconfig:"JWT_CLIENT_ID"`
 	// SkipPaths lists paths that need no token. An entry that ends in a slash is a prefix.
@@ -186,9 +180,6 @@ func (c Config) Validate() error {
 	return errors.Join(append(problems,
 		c.checkSecret(), c.checkKeys(), c.checkProvider(),
 		env.RejectBlank("JWT_ISSUER", "JWT_AUDIENCE", "JWT_CLIENT_ID", "JWT_QUEUES_CLAIM", "JWT_TENANT_CLAIM"),
-		env.Between("JWT_JWKS_REFRESH_INTERVAL", c.JWKSRefreshSeconds, 1, maxRefreshSeconds),
-		env.MillisBetween("JWT_JWKS_TIMEOUT_MS", c.JWKSTimeout, time.Millisecond, maxJWKSTimeout),
-		env.Between("JWT_CLOCK_SKEW", c.SkewSeconds, 0, maxSkewSeconds),
 	)...)
 }
 
