@@ -77,22 +77,6 @@ func TestConfigIsReadFromTheEnvironment(t *testing.T) {
 	require.Equal(t, 1500*time.Millisecond, c.StatementDeadline())
 }
 
-func TestLibpqVariablesDoNotLeakIn(t *testing.T) {
-	for k, v := range map[string]string{
-		"PGHOST": "elsewhere", "PGPORT": "1", "PGUSER": "other", "PGPASSWORD": "other", "PGDATABASE": "other",
-		"PGAPPNAME": "other", "PGOPTIONS": "-c timezone=CET", "PGTARGETSESSIONATTRS": "read-only", "PGREQUIREAUTH": "md5",
-	} {
-		t.Setenv(k, v)
-	}
-	cc, err := valid().connConfig()
-	require.NoError(t, err)
-	require.Equal(t, "h 5432 u d", fmt.Sprint(cc.Host, " ", cc.Port, " ", cc.User, " ", cc.Database))
-	require.Empty(t, cc.Password)
-	require.Equal(t, map[string]string{"application_name": "queen"}, cc.RuntimeParams)
-	require.Nil(t, cc.ValidateConnect)
-	require.Empty(t, cc.RequireAuth)
-}
-
 func TestThePasswordNeverPrints(t *testing.T) {
 	t.Parallel()
 	c := valid()

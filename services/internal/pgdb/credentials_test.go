@@ -225,7 +225,7 @@ func TestUnusableCredentialFilesAreRejected(t *testing.T) {
 		"only a file with a connection URL":                          func(c *Config) { c.URLFile = newFile(t, "\n") },
 		"the password on one line":                                   func(c *Config) { c.PasswordFile = newFile(t, "queen\nsesame\n") },
 		"only a file of PEM certificates":                            func(c *Config) { c.SSLRootCertFile = passfile },
-		"only PEM blocks that hold certificates":                     func(c *Config) { c.SSLRootCertFile = key },
+		"only complete PEM blocks that hold certificates":            func(c *Config) { c.SSLRootCertFile = key },
 		"both or neither":                                            func(c *Config) { c.SSLKeyFile = key },
 		"or PG_SSL_CERT_FILE only true":                              func(c *Config) { c.SSLCertFile, c.SSLKeyFile, c.NoSSL = cert, key, true },
 		"whose unencrypted key is in":                                func(c *Config) { c.SSLCertFile, c.SSLKeyFile = cert, newFile(t, otherKey) },

@@ -19,15 +19,15 @@ const (
 	modeVerifyFull = "verify-full"
 )
 
-// modes lists them from the weakest to the strongest, after the absence of one.
-var modes = []string{"", modeDisable, modeRequire, modeVerifyCA, modeVerifyFull}
+// modes lists them from the weakest to the strongest.
+var modes = []string{modeDisable, modeRequire, modeVerifyCA, modeVerifyFull}
 
 // rootsSystem as sslrootcert trusts the authorities of the operating system.
 const rootsSystem = "system"
 
 // Libpq holds those variables of libpq that protect a connection. Each applies unless the URL has its parameter.
 type Libpq struct {
-	Mode           string        `envconfig:"PGSSLMODE"`
+	Mode           string        `envconfig:"PGSSLMODE" allowed:"disable,require,verify-ca,verify-full"`
 	RootCert       string        `envconfig:"PGSSLROOTCERT"`
 	Cert           string        `envconfig:"PGSSLCERT"`
 	Key            string        `envconfig:"PGSSLKEY"`
@@ -37,25 +37,22 @@ type Libpq struct {
 	RequireAuth    string        `envconfig:"PGREQUIREAUTH"`
 }
 
-// paramsBeside returns the variables as parameters, apart from those that a URL has or switches off.
-func (l Libpq) paramsBeside(given map[string]string) map[string]string {
-	params := map[string]string{paramRequireAuth: l.RequireAuth}
-	// As in libpq, a connection without TLS does not use these.
-	if cmp.Or(given[paramMode], l.Mode) != modeDisable && !allHosts(given, isSocket) {
-		params = map[string]string{
-			paramRoots: l.RootCert, paramCert: l.Cert, paramKey: l.Key, paramKeyPassword: l.KeyPassword.Reveal(),
-			paramNegotiation: l.Negotiation, paramBinding: l.ChannelBinding, paramRequireAuth: l.RequireAuth,
-		}
+// complete adds the variables to s, apart from those that it has or switches off.
+func (l Libpq) complete(s settings) {
+	add := func(name, value string) { s.params[name] = cmp.Or(s.params[name], value) }
+	add(paramRequireAuth, l.RequireAuth)
+	// As in libpq, a connection without TLS does not use the others.
+	if s.allHosts(isSocket) {
+		return
 	}
-	if !allHosts(given, isSocket) {
-		params[paramMode] = l.Mode
+	if add(paramMode, l.Mode); s.params[paramMode] != modeDisable {
+		add(paramRoots, l.RootCert)
+		add(paramCert, l.Cert)
+		add(paramKey, l.Key)
+		add(paramKeyPassword, l.KeyPassword.Reveal())
+		add(paramNegotiation, l.Negotiation)
+		add(paramBinding, l.ChannelBinding)
 	}
-	for name, value := range params {
-		if value == "" || given[name] != "" {
-			delete(params, name)
-		}
-	}
-	return params
 }
 
 // fieldsMode returns the sslmode that PG_USE_SSL stands for, or "" if it is unset or PGSSLMODE asks for more.
@@ -77,17 +74,14 @@ func (c Config) fieldsMode() string {
 
 // sslMode returns the effective sslmode. Without one, a certificate authority means verify-full. Any other
 // setting of TLS, or a host beyond this machine, means require.
-func (c Config) sslMode(params map[string]string) (string, error) {
+func (c Config) sslMode(s settings) (string, error) {
+	params := s.params
 	mode, roots := params[paramMode], params[paramRoots]
 	authority := roots != "" || c.hasRoots()
 	needsTLS := params[paramCert] != "" || c.SSLCertFile != "" || params[paramNegotiation] == "direct" || params[paramBinding] == "require"
 	switch {
 	case roots != "" && c.hasRoots():
 		return "", c.urlError("either sslrootcert or " + rootsVariable)
-	case !slices.Contains(modes, mode) && mode == c.Libpq.Mode:
-		return "", &config.ValueError{Name: "PGSSLMODE", Value: mode, Allowed: "disable, require, verify-ca or verify-full"}
-	case !slices.Contains(modes, mode):
-		return "", c.urlError("only an sslmode of disable, require, verify-ca or verify-full")
 	case mode == modeDisable && authority:
 		return "", c.urlError("no sslmode=disable with sslrootcert or " + rootsVariable)
 	case mode == modeDisable && needsTLS:
@@ -96,11 +90,11 @@ func (c Config) sslMode(params map[string]string) (string, error) {
 		return "", c.urlError("with sslrootcert=system only sslmode=verify-full")
 	case mode == modeVerifyCA && !authority:
 		return "", c.urlError("sslmode=verify-ca only with sslrootcert or " + rootsVariable)
-	case (mode != "" && mode != modeDisable || authority || needsTLS) && slices.ContainsFunc(urlHosts(params), isSocket):
+	case (mode != "" && mode != modeDisable || authority || needsTLS) && slices.ContainsFunc(s.hosts(), isSocket):
 		return "", c.urlError("with the folder of a socket only sslmode=disable")
 	case mode == "" && authority:
 		return modeVerifyFull, nil
-	case mode == "" && (needsTLS || !allHosts(params, isLocal) || params[paramKey] != "" || params[paramNegotiation] != ""):
+	case mode == "" && (needsTLS || !s.allHosts(isLocal) || params[paramKey] != "" || params[paramNegotiation] != ""):
 		return modeRequire, nil
 	case mode == modeRequire && authority:
 		return modeVerifyCA, nil // as in libpq
@@ -108,8 +102,8 @@ func (c Config) sslMode(params map[string]string) (string, error) {
 	return cmp.Or(mode, modeDisable), nil
 }
 
-func allHosts(params map[string]string, is func(host string) bool) bool {
-	return !slices.ContainsFunc(urlHosts(params), func(host string) bool { return !is(host) })
+func (s settings) allHosts(is func(host string) bool) bool {
+	return !slices.ContainsFunc(s.hosts(), func(host string) bool { return !is(host) })
 }
 
 // isLocal reports whether a host, which may have a port, is on this machine.

@@ -69,7 +69,7 @@ func TestWhenAConnectionUsesTLS(t *testing.T) {
 
 func TestSettingsOfTLSThatWouldHaveNoEffectAreRejected(t *testing.T) {
 	for settings, want := range map[string]string{
-		"PGSSLMODE=prefer":     `PGSSLMODE="prefer": disable, require, verify-ca or verify-full is allowed`,
+		"PGSSLMODE=prefer":     `PGSSLMODE="prefer": disable or require or verify-ca or verify-full is allowed`,
 		"PGSSLMODE=verify_ful": `PGSSLMODE="verify_ful"`,
 		"PGSSLCRL=/crl.pem":    `"PGSSLCRL" is not a setting`,
 		"PG_URL=postgres://u@db/d?sslmode=disable&sslcert=/c&sslkey=/k":    "with a client certificate",

@@ -3,7 +3,6 @@ package pgdb
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"strings"
@@ -37,7 +36,6 @@ func (c Config) urlConfig() (*pgxpool.Config, error) {
 		if tc == nil {
 			continue
 		}
-		tc.MinVersion = tls.VersionTLS12
 		if roots != nil {
 			tc.RootCAs = roots
 		}
@@ -61,26 +59,20 @@ func (c Config) roots() (*x509.CertPool, error) {
 			return nil, err
 		}
 	}
+	const begin = "-----BEGIN "
 	// Environment files often hold line breaks as the two characters \n.
-	text = strings.ReplaceAll(text, `\n`, "\n")
-	blocks := strings.Count(text, "-----BEGIN ")
-	if blocks == 0 && c.SSLRootCertFile != "" {
+	blocks := strings.Split(strings.ReplaceAll(text, `\n`, "\n"), begin)[1:]
+	if len(blocks) == 0 && c.SSLRootCertFile != "" {
 		return nil, c.rootsProblem("only a file of PEM certificates")
 	}
-	if blocks == 0 {
+	if len(blocks) == 0 {
 		return nil, c.rootsProblem("the content of PEM certificates, not a path,")
 	}
 	pool := x509.NewCertPool()
-	for rest := []byte(text); blocks > 0; blocks-- {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			return nil, c.rootsProblem("only complete PEM blocks with base64 content")
+	for _, block := range blocks {
+		if !pool.AppendCertsFromPEM([]byte(begin + block)) {
+			return nil, c.rootsProblem("only complete PEM blocks that hold certificates")
 		}
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if block.Type != "CERTIFICATE" || err != nil {
-			return nil, c.rootsProblem("only PEM blocks that hold certificates")
-		}
-		pool.AddCert(cert)
 	}
 	return pool, nil
 }

@@ -1,14 +1,16 @@
 package pgdb
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/url"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -36,12 +38,21 @@ const (
 	paramBinding     = "channel_binding"
 	paramRequireAuth = "require_auth"
 	paramApplication = "application_name"
+	paramTimeout     = "connect_timeout"
 	paramSession     = "target_session_attrs"
 )
 
 var urlParams = []string{
 	paramHost, paramPort, paramUser, paramPassword, paramDatabase, paramMode, paramRoots, paramSession,
-	paramCert, paramKey, paramKeyPassword, paramNegotiation, paramBinding, paramRequireAuth, "connect_timeout", paramPassfile, paramApplication,
+	paramCert, paramKey, paramKeyPassword, paramNegotiation, paramBinding, paramRequireAuth, paramTimeout, paramPassfile, paramApplication,
+}
+
+// urlWords has the values of the parameters that take only some words.
+var urlWords = map[string][]string{
+	paramMode:        modes,
+	paramSession:     {"read-write", "primary", "any"},
+	paramNegotiation: {"postgres", "direct"},
+	paramBinding:     {"disable", "prefer", "require"},
 }
 
 // maxConnectTimeout leaves the caller time to try another host.
@@ -67,56 +78,60 @@ func (c Config) urlError(allowed string) error {
 	return fmt.Errorf("the settings of TLS in PG_URL, PG_USE_SSL, PG_SSL_* and PGSSL*: %s is allowed", allowed)
 }
 
-// connectionURL returns URL, or else the individual fields as a URL.
-func (c Config) connectionURL() string {
-	if c.URL != "" {
-		return strings.TrimRight(strings.TrimSpace(c.URL.Reveal()), "?&")
-	}
-	return "postgres:///?" + encodeParams(map[string]string{
-		paramHost: c.Host, paramPort: strconv.Itoa(c.Port), paramUser: c.User, paramDatabase: c.Database,
-	}, nonEmpty(paramPassword, c.Password.Reveal()), nonEmpty(paramMode, c.fieldsMode()))
+// settings are the parameters of a connection, under libpq's names.
+type settings struct {
+	// authority has the hosts and ports of a URL, which only pgx takes apart.
+	authority string
+	params    map[string]string
 }
 
-func nonEmpty(name, value string) map[string]string {
-	if value == "" {
-		return nil
-	}
-	return map[string]string{name: value}
+func (s settings) hosts() []string {
+	return strings.Split(cmp.Or(s.params[paramHost], s.authority), ",")
 }
 
-// encodeParams returns the query of a URL, in which a later map wins. As in libpq, a plus is no space there.
-func encodeParams(all ...map[string]string) string {
-	query := url.Values{}
-	for _, params := range all {
-		for name, value := range params {
+// url returns the settings as a URL. As in libpq, a plus is no space there.
+func (s settings) url() string {
+	// Without the empty values, pgx would look for passwords and certificates in the home directory.
+	query := url.Values{
+		paramRoots: {""}, paramPassfile: {""}, paramCert: {""}, paramKey: {""},
+		paramTimeout: {strconv.Itoa(int(connectTimeout.Seconds()))},
+	}
+	for name, value := range s.params {
+		if value != "" {
 			query.Set(name, value)
 		}
 	}
-	return strings.ReplaceAll(query.Encode(), "+", "%20")
+	return "postgres://" + s.authority + "/?" + strings.ReplaceAll(query.Encode(), "+", "%20")
 }
 
-// parseURL checks that the URL has all required parts and no unsupported parameters, and then
-// parses it with pgx.
+// settings returns those of URL, or else the individual fields.
+func (c Config) settings() (settings, error) {
+	if c.URL != "" {
+		return scanURL(strings.TrimSpace(c.URL.Reveal()))
+	}
+	return settings{params: map[string]string{
+		paramHost: c.Host, paramPort: strconv.Itoa(c.Port), paramUser: c.User, paramPassword: c.Password.Reveal(),
+		paramDatabase: c.Database, paramMode: c.fieldsMode(),
+	}}, nil
+}
+
+// parseURL completes the settings with libpq's variables and our defaults, and gives them to pgx.
 func (c Config) parseURL() (target, error) {
-	text := c.connectionURL()
-	params, err := scanURL(text)
+	s, err := c.settings()
 	if err != nil {
 		return target{}, err
 	}
-	variables := c.Libpq.paramsBeside(params)
-	defaults := neutralBeside(params)
-	maps.Copy(params, variables)
-	mode, modeErr := c.sslMode(params)
-	session, sessionErr := urlSession(params)
-	if err := errors.Join(urlServer(params), modeErr, sessionErr, c.urlCredentials(params)); err != nil {
+	c.Libpq.complete(s)
+	if err := c.checkSettings(s); err != nil {
 		return target{}, err
 	}
-	added := encodeParams(defaults, variables, map[string]string{paramMode: mode, paramSession: session})
-	separator := "?"
-	if strings.Contains(afterCredentials(text), "?") {
-		separator = "&"
+	if s.params[paramMode], err = c.sslMode(s); err != nil {
+		return target{}, err
 	}
-	pool, err := parseAlone(text + separator + added)
+	if len(s.hosts()) > 1 { // only one of them accepts writes
+		s.params[paramSession] = cmp.Or(s.params[paramSession], "read-write")
+	}
+	pool, err := parseAlone(s.url())
 	if err != nil {
 		return target{}, c.urlError(urlReason(err))
 	}
@@ -124,12 +139,32 @@ func (c Config) parseURL() (target, error) {
 	if conn.ConnectTimeout < time.Second || conn.ConnectTimeout > maxConnectTimeout {
 		return target{}, urlError("only a connect_timeout between 1 and 60 seconds")
 	}
-	if path := params[paramPassfile]; path != "" {
+	if path := s.params[paramPassfile]; path != "" {
 		if err := usePassfile(&conn.Config, path); err != nil {
 			return target{}, err
 		}
 	}
-	return target{Config: pool, mode: mode, roots: params[paramRoots]}, nil
+	return target{Config: pool, mode: s.params[paramMode], roots: s.params[paramRoots]}, nil
+}
+
+// environmentMu protects libpq's environment variables while they are unset, so that one call does
+// not restore them while another is parsing.
+var environmentMu sync.Mutex
+
+// parseAlone calls the parser of pgx with libpq's variables unset. It always reads the
+// environment and fails on invalid values there, and a connection string cannot override PGSERVICE.
+func parseAlone(text string) (*pgxpool.Config, error) {
+	environmentMu.Lock()
+	defer environmentMu.Unlock()
+	for _, entry := range os.Environ() {
+		name, value, _ := strings.Cut(entry, "=")
+		if strings.HasPrefix(name, "PG") && !strings.HasPrefix(name, "PG_") {
+			// Neither call can fail for an entry that came from the environment.
+			_ = os.Unsetenv(name)
+			defer func() { _ = os.Setenv(name, value) }()
+		}
+	}
+	return pgxpool.ParseConfig(text)
 }
 
 // urlReason describes a parse error without the URL. pgx's own message includes the URL and may
@@ -139,106 +174,81 @@ func urlReason(err error) string {
 	if errors.As(err, &parse) && parse.Unwrap() != nil {
 		return fmt.Sprintf("only a URL that can be used (%s)", parse.Unwrap())
 	}
-	return "only a URL with one port, or one for each host, between 1 and 65535, and a channel_binding of disable, prefer or require,"
+	return "only a URL with one port, or one for each host, between 1 and 65535,"
 }
 
-// afterCredentials returns the text after user and password, which end at the first @ before any
-// slash.
-func afterCredentials(text string) string {
-	_, rest, _ := strings.Cut(text, "://")
-	if i := strings.IndexAny(rest, "@/"); i >= 0 && rest[i] == '@' {
-		return rest[i+1:]
-	}
-	return rest
-}
-
-// scanURL returns the parameters that a URL sets, including user, password, host and database.
-func scanURL(text string) (map[string]string, error) {
-	scheme, all, _ := strings.Cut(text, "://")
+// scanURL returns the settings of a URL. pgx does not tell which of them were given, and net/url rejects
+// what libpq allows, such as a socket's folder as a host and a # in a password.
+func scanURL(text string) (settings, error) {
+	scheme, rest, _ := strings.Cut(text, "://")
 	if scheme != "postgres" && scheme != "postgresql" {
-		return nil, urlError("only a URL that begins with postgres:// or postgresql://")
+		return settings{}, urlError("only a URL that begins with postgres:// or postgresql://")
 	}
-	rest := afterCredentials(text)
+	var credentials string
+	if i := strings.IndexAny(rest, "@/"); i >= 0 && rest[i] == '@' {
+		credentials, rest = rest[:i], rest[i+1:]
+	}
+	// The rest of such a password would be taken for a host or a parameter, which errors show.
 	if strings.Contains(rest, "@") {
-		return nil, urlError("only a URL whose user and password have @ as %40 and / as %2F")
+		return settings{}, urlError("only a URL whose user and password have @ as %40 and / as %2F")
 	}
-	user, password, _ := strings.Cut(strings.TrimSuffix(strings.TrimSuffix(all, rest), "@"), ":")
+	user, password, _ := strings.Cut(credentials, ":")
 	rest, query, _ := strings.Cut(rest, "?")
-	hosts, database, _ := strings.Cut(rest, "/")
-	params := map[string]string{}
-	for name, value := range map[string]string{paramUser: user, paramPassword: password, paramHost: hosts, paramDatabase: database} {
-		if value != "" {
-			params[name] = value
+	authority, database, _ := strings.Cut(rest, "/")
+	params := map[string]string{paramUser: user, paramPassword: password, paramDatabase: database}
+	if err := scanQuery(query, params); err != nil {
+		return settings{}, err
+	}
+	for name, escaped := range params {
+		var err error
+		if params[name], err = url.PathUnescape(escaped); err != nil {
+			return settings{}, urlError("only a " + name + " that has % as %25")
 		}
 	}
-	return params, scanQuery(query, params)
+	return settings{authority, params}, nil
 }
 
 // scanQuery adds the parameters of the query string to params.
 func scanQuery(query string, params map[string]string) error {
 	seen := map[string]bool{}
-	if query == "" {
-		return nil
-	}
-	for pair := range strings.SplitSeq(query, "&") {
-		name, raw, _ := strings.Cut(pair, "=")
-		value, err := url.PathUnescape(raw)
+	for pair := range strings.FieldsFuncSeq(query, func(r rune) bool { return r == '&' }) {
+		name, value, _ := strings.Cut(pair, "=")
 		switch {
 		case !slices.Contains(urlParams, name):
 			return urlError(fmt.Sprintf("no parameter %q: only %s", name, strings.Join(urlParams, ", ")))
 		case seen[name]:
-			return urlError(fmt.Sprintf("only one %s", name))
-		case err != nil || value == "":
-			return urlError(fmt.Sprintf("only a non-empty %s", name))
+			return urlError("only one " + name)
+		case value == "":
+			return urlError("only a non-empty " + name)
 		}
-		seen[name] = true
-		params[name] = value
+		seen[name], params[name] = true, value
 	}
 	return nil
 }
 
-// urlServer requires host, user and database, for which the parser would otherwise use defaults.
-func urlServer(params map[string]string) error {
+// checkSettings rejects settings for which pgx would use a default, or that it would ignore.
+func (c Config) checkSettings(s settings) error {
+	for name, words := range urlWords {
+		if value := s.params[name]; value != "" && !slices.Contains(words, value) {
+			return c.urlError(fmt.Sprintf("as %s only %s", name, strings.Join(words, " or ")))
+		}
+	}
 	switch {
-	case slices.Contains(urlHosts(params), ""):
+	case slices.Contains(s.hosts(), ""):
 		return urlError("only a URL that names a host (the folder of a socket as ?host=/folder)")
-	case params[paramUser] == "" || params[paramDatabase] == "":
+	case s.params[paramUser] == "" || s.params[paramDatabase] == "":
 		return urlError("only a URL that names user and database, as in postgres://user:password@host:5432/database,")
-	}
-	return nil
-}
-
-// urlCredentials rejects the combinations in which a credential would be ignored.
-func (c Config) urlCredentials(params map[string]string) error {
-	switch {
-	case params[paramPassfile] != "" && (params[paramPassword] != "" || c.PasswordFile != ""):
+	case s.params[paramPassfile] != "" && (s.params[paramPassword] != "" || c.PasswordFile != ""):
 		return urlError("a passfile only without a password and without " + passwordFileVariable)
-	case params[paramCert] != "" && c.SSLCertFile != "":
+	case s.params[paramCert] != "" && c.SSLCertFile != "":
 		return c.urlError("either sslcert or " + certVariable)
 	}
 	return nil
 }
 
-func urlHosts(params map[string]string) []string { return strings.Split(params[paramHost], ",") }
-
 // isSocket reports whether host is a Unix socket directory.
 func isSocket(host string) bool {
 	return strings.HasPrefix(host, "/") || strings.HasPrefix(strings.ToUpper(host), "%2F")
-}
-
-// urlSession returns the effective target_session_attrs. With several hosts the default is
-// read-write, because only one of them accepts writes.
-func urlSession(params map[string]string) (string, error) {
-	switch session := params[paramSession]; session {
-	case "any", "primary", "read-write":
-		return session, nil
-	case "":
-		if len(urlHosts(params)) > 1 {
-			return "read-write", nil
-		}
-		return "any", nil
-	}
-	return "", urlError("only a target_session_attrs of read-write, primary or any")
 }
 
 // Resolve fills in the individual fields from the URL, so that they can be logged. An invalid URL

@@ -1,6 +1,7 @@
 package pgdb
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -99,9 +100,9 @@ func TestInvalidURLIsRejectedWithoutLeakingIt(t *testing.T) {
 		"postgres://me:sesame@db:0/mine":                                  "between 1 and 65535",
 		"postgres://me:sesame@db:65536/mine":                              "between 1 and 65535",
 		"postgres://me:sesame@a,b/mine?port=1,2,3":                        "one for each host",
-		"postgres://me:sesame%zz@db/mine":                                 "invalid percent-encoded token in password",
-		"postgres://me:sesame@db/mine?sslmode=prefer":                     "disable, require, verify-ca or verify-full",
-		"postgres://me:sesame@db/mine?sslmode=allow":                      "disable, require, verify-ca or verify-full",
+		"postgres://me:sesame%zz@db/mine":                                 "only a password that has % as %25",
+		"postgres://me:sesame@db/mine?sslmode=prefer":                     "as sslmode only disable or require or verify-ca or verify-full",
+		"postgres://me:sesame@db/mine?sslmode=allow":                      "as sslmode only disable or require or verify-ca or verify-full",
 		"postgres://me:sesame@db/mine?sslmode=":                           "a non-empty sslmode",
 		"postgres://me:sesame@db/mine?sslmode":                            "a non-empty sslmode",
 		"postgres://me:sesame@db/mine?sslmode=verify-ca":                  "sslrootcert or PG_SSL_ROOT_CERT",
@@ -112,8 +113,9 @@ func TestInvalidURLIsRejectedWithoutLeakingIt(t *testing.T) {
 		"postgres://me:sesame@db/mine?sslmode=require&sslmode=disable":    "only one sslmode",
 		"postgres://me:sesame@db/mine?search_path=x":                      `no parameter "search_path": only host, port`,
 		"postgres://me:sesame@db/mine?pass%77ord=sesame":                  "no parameter",
-		"postgres://me:sesame@db/mine?target_session_attrs=standby":       "read-write, primary or any",
-		"postgres://me:sesame@db/mine?channel_binding=x":                  "channel_binding of disable",
+		"postgres://me:sesame@db/mine?target_session_attrs=standby":       "read-write or primary or any",
+		"postgres://me:sesame@db/mine?channel_binding=x":                  "as channel_binding only disable",
+		"postgres://me:sesame@db/mine?sslnegotiation=driect":              "as sslnegotiation only postgres or direct",
 		"postgres://me:sesame@db/mine?connect_timeout=x":                  "only a URL that can be used",
 		"postgres://me:sesame@db/mine?connect_timeout=0":                  "between 1 and 60 seconds",
 		"postgres://me:sesame@db/mine?connect_timeout=61":                 "between 1 and 60 seconds",
@@ -167,24 +169,33 @@ func TestTheLogShowsTheURLsPartsAndNoSecret(t *testing.T) {
 	require.NotContains(t, fmt.Sprintf("%s %v %+v %#v", shown, c, c, c), "sesame")
 }
 
-func TestOtherLibpqVariablesDoNotLeakIntoAURL(t *testing.T) {
+func TestOtherLibpqVariablesHaveNoEffect(t *testing.T) {
 	home := t.TempDir()
 	passfile := filepath.Join(home, ".pgpass")
 	require.NoError(t, os.WriteFile(passfile, []byte("*:*:*:*:other\n"), 0o600))
-	for k, v := range map[string]string{
-		"HOME": home, "PGHOST": "elsewhere", "PGPORT": "1", "PGUSER": "other", "PGPASSWORD": "other", "PGDATABASE": "other",
-		"PGAPPNAME": "other", "PGOPTIONS": "-c timezone=CET", "PGTARGETSESSIONATTRS": "read-only",
+	t.Setenv("HOME", home)
+	usable := map[string]string{
+		"PGHOST": "elsewhere", "PGPORT": "1", "PGUSER": "other", "PGPASSWORD": "other", "PGDATABASE": "other",
+		"PGAPPNAME": "other", "PGOPTIONS": "-c timezone=CET", "PGTARGETSESSIONATTRS": "read-only", "PGREQUIREAUTH": "md5",
 		"PGCONNECT_TIMEOUT": "77", "PGPASSFILE": passfile, "PGMINPROTOCOLVERSION": "latest",
-	} {
-		t.Setenv(k, v)
+		"PGSERVICE": "", "PGSERVICEFILE": "", "PGTZ": "CET", "PGMAXPROTOCOLVERSION": "latest",
 	}
-	for _, url := range []string{"postgres://me@db/mine", "postgres://me@db,db/mine"} {
-		cc, err := withURL(url).connConfig()
-		require.NoError(t, err)
-		require.Equal(t, "db 5432 me  mine", fmt.Sprint(cc.Host, " ", cc.Port, " ", cc.User, " ", cc.Password, " ", cc.Database))
-		require.Equal(t, connectTimeout, cc.ConnectTimeout)
-		require.Equal(t, map[string]string{"application_name": "queen"}, cc.RuntimeParams)
-		require.Equal(t, "3.0", cc.MinProtocolVersion)
-		require.Equal(t, len(cc.Fallbacks) > 0, cc.ValidateConnect != nil, "several hosts require a writable server")
+	for _, invalid := range []string{"", "stray"} {
+		for name, value := range usable {
+			t.Setenv(name, cmp.Or(invalid, value))
+		}
+		for c, fallbacks := range map[Config]int{valid(): 0, withURL("postgres://u@h/d"): 0, withURL("postgres://u@h,h/d"): 1} {
+			cc, err := c.connConfig()
+			require.NoError(t, err)
+			require.Equal(t, "h 5432 u  d", fmt.Sprint(cc.Host, " ", cc.Port, " ", cc.User, " ", cc.Password, " ", cc.Database))
+			require.Equal(t, connectTimeout, cc.ConnectTimeout)
+			require.Equal(t, map[string]string{"application_name": "queen"}, cc.RuntimeParams)
+			require.Equal(t, "3.0", cc.MinProtocolVersion)
+			require.Empty(t, cc.RequireAuth)
+			require.Len(t, cc.Fallbacks, fallbacks)
+			require.Equal(t, fallbacks > 0, cc.ValidateConnect != nil, "several hosts require a writable server")
+			openPool(t, c)
+		}
 	}
+	require.Equal(t, "stray", os.Getenv("PGSERVICE"), "the variable is restored, so that it can be warned about")
 }
