@@ -75,6 +75,7 @@ func (a Ack) item() (ackItem, error) {
 	switch a.Status {
 	case "", AckCompleted, AckFailed, AckRetry, AckDeadLetter, AckUnprocessable:
 		a.claim.noteOwnAck(a, false)
+		a.Error = strings.ToValidUTF8(a.Error, "\uFFFD") // rejecting the ack would leave its message leased
 		if len(a.Error) > MaxErrorBytes {
 			a.Error = strings.ToValidUTF8(a.Error[:MaxErrorBytes], "")
 		}

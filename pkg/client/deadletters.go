@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"iter"
@@ -114,7 +113,7 @@ type Replayed struct {
 // transaction. A second replay therefore matches [ErrNotFound].
 func (c *Client) ReplayDeadLetter(ctx context.Context, id string, options ReplayOptions) (Replayed, error) {
 	only, err := onlyGroup(options.OnlyGroup, options.AllGroups)
-	if err := cmp.Or(err, checkUTF8(options.Queue, options.Partition)); err != nil {
+	if err != nil {
 		return Replayed{}, err
 	}
 	body := struct {
@@ -165,7 +164,7 @@ type Redriven struct {
 // after an error, and until nothing remains.
 func (c *Client) Redrive(ctx context.Context, filter DeadLetterFilter, options RedriveOptions) (Redriven, error) {
 	only, err := onlyGroup(options.OnlyGroup, options.AllGroups)
-	if err := cmp.Or(err, checkUTF8(filter.Queue, filter.Partition, filter.Group, filter.ErrorContains, options.ToQueue)); err != nil {
+	if err != nil {
 		return Redriven{}, err
 	}
 	body := struct {

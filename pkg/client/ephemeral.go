@@ -141,9 +141,6 @@ func (q EphemeralQueue) Ack(ctx context.Context, group string, acks ...Ephemeral
 	if len(acks) == 0 {
 		return nil, nil
 	}
-	if err := checkUTF8(q.name, group); err != nil {
-		return nil, err
-	}
 	for _, ack := range acks {
 		if s := ack.Status; s != "" && s != AckCompleted && s != AckFailed && s != AckRetry {
 			return nil, invalid("the status %q of an ephemeral ack is not one of completed, failed and retry", s)

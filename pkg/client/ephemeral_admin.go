@@ -89,9 +89,6 @@ func (q EphemeralQueue) Configure(ctx context.Context, options EphemeralOptions)
 	if options.TTL < 0 || options.Lease < 0 || options.Window < 0 {
 		return EphemeralDeclaration{}, invalid("the TTL, lease and window of an ephemeral queue must not be negative")
 	}
-	if err := checkUTF8(q.name); err != nil {
-		return EphemeralDeclaration{}, err
-	}
 	body := map[string]any{"queue": q.name, "options": options}
 	return callFor[EphemeralDeclaration](ctx, q.client, Request{Method: http.MethodPost, Path: "/api/v1/ephemeral/configure", Body: body, Idempotent: true})
 }
@@ -104,9 +101,6 @@ type EphemeralReset struct {
 
 // Reset removes the messages and leases, and keeps the options and groups.
 func (q EphemeralQueue) Reset(ctx context.Context) (EphemeralReset, error) {
-	if err := checkUTF8(q.name); err != nil {
-		return EphemeralReset{}, err
-	}
 	body := map[string]string{"queue": q.name}
 	return callFor[EphemeralReset](ctx, q.client, Request{Method: http.MethodPost, Path: "/api/v1/ephemeral/reset", Body: body})
 }

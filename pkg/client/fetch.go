@@ -151,11 +151,6 @@ func (c *Client) fetch(ctx context.Context, wait time.Duration, entries []FetchE
 	case len(entries) == 0:
 		return nil, nil
 	}
-	for _, entry := range entries {
-		if err := checkUTF8(entry.Queue, entry.Partition); err != nil {
-			return nil, err
-		}
-	}
 	var response struct {
 		Entries []fetchedEntry
 		Paused  bool

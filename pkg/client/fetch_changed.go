@@ -51,9 +51,6 @@ func (c *Client) ChangedPartitions(ctx context.Context, queue string, since time
 }
 
 func (c *Client) changedPage(ctx context.Context, queue string, since time.Time, after string) (ChangedPage, error) {
-	if err := checkUTF8(queue); err != nil {
-		return ChangedPage{}, err
-	}
 	entry := struct {
 		Queue string    `json:"queue"`
 		Since time.Time `json:"since,omitzero"`

@@ -67,12 +67,14 @@ type KeyDelete struct {
 	Required, Optional bool
 }
 
+var _ = []KeyOp{KeyGet{}, KeyGetMany{}, KeyGetPrefix{}, KeyPut{}, KeyIncr{}, KeyDelete{}}
+
 func (o KeyGet) members() (map[string]any, error) {
-	return map[string]any{"op": "get", "ns": o.Namespace, "key": o.Key}, checkUTF8(o.Key)
+	return map[string]any{"op": "get", "ns": o.Namespace, "key": o.Key}, nil
 }
 
 func (o KeyGetMany) members() (map[string]any, error) {
-	return map[string]any{"op": "getMany", "ns": o.Namespace, "keys": append([]string{}, o.Keys...)}, checkUTF8(o.Keys...)
+	return map[string]any{"op": "getMany", "ns": o.Namespace, "keys": append([]string{}, o.Keys...)}, nil
 }
 
 func (o KeyGetPrefix) members() (map[string]any, error) {
@@ -83,7 +85,7 @@ func (o KeyGetPrefix) members() (map[string]any, error) {
 	setIfGiven(m, "after", o.After)
 	setIfGiven(m, "limit", o.Limit)
 	setIfGiven(m, "keysOnly", o.KeysOnly)
-	return m, checkUTF8(o.Prefix, o.After)
+	return m, nil
 }
 
 func (o KeyPut) members() (map[string]any, error) {
@@ -105,7 +107,7 @@ func (o KeyPut) members() (map[string]any, error) {
 	if err := setLifetime(m, o.TTL, o.Forever); err != nil {
 		return nil, err
 	}
-	return m, checkUTF8(o.Key)
+	return m, nil
 }
 
 func (o KeyIncr) members() (map[string]any, error) {
@@ -119,7 +121,7 @@ func (o KeyIncr) members() (map[string]any, error) {
 	if err := setLifetime(m, o.TTL, o.Forever); err != nil {
 		return nil, err
 	}
-	return m, checkUTF8(o.Key)
+	return m, nil
 }
 
 func (o KeyDelete) members() (map[string]any, error) {
@@ -128,7 +130,7 @@ func (o KeyDelete) members() (map[string]any, error) {
 	if err := setRequired(m, o.Required, o.Optional); err != nil {
 		return nil, err
 	}
-	return m, checkUTF8(o.Key)
+	return m, nil
 }
 
 // setIfGiven sets a member unless the value is the zero value of its type.

@@ -121,9 +121,6 @@ type KeyFilter struct {
 // Keys lists the keys of a namespace in byte order.
 func (c *Client) Keys(ctx context.Context, namespace string, filter KeyFilter) iter.Seq2[Key, error] {
 	return func(yield func(Key, error) bool) {
-		if !yieldResults(nil, checkUTF8(filter.Prefix), yield) {
-			return
-		}
 		body := map[string]any{
 			"namespace": namespace, "prefix": filter.Prefix, "keysOnly": filter.KeysOnly,
 			"includeExpired": filter.IncludeExpired, "limit": listPageSize, // The broker also limits a page's bytes.

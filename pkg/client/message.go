@@ -149,12 +149,12 @@ func (c *Client) prepareUndelayed(ctx context.Context, call string, messages []O
 	})
 }
 
-// encodePayload is encodeJSON for a value of the caller, whose raw JSON needs a check.
+// encodePayload encodes a value of the caller, whose raw JSON needs a check.
 func encodePayload(value any) (json.RawMessage, error) {
 	if raw, ok := value.(json.RawMessage); ok && (!json.Valid(raw) || !utf8.Valid(raw)) {
 		return nil, invalid("the payload is not valid JSON in UTF-8")
 	}
-	payload, err := encodeJSON(value)
+	payload, err := marshal(value)
 	if err != nil {
 		return nil, invalid("encode the payload: %w", err)
 	}

@@ -28,9 +28,6 @@ func (o QueueOptions) members() (map[string]json.RawMessage, error) {
 		if d, ok := field.(*durationOption); ok && *d.field != nil && **d.field%d.unit != 0 {
 			return nil, invalid("option %s is %s; it must be a multiple of %s", name, **d.field, d.unit)
 		}
-		if err := checkUTF8(textsOf(field)...); err != nil {
-			return nil, fmt.Errorf("option %s: %w", name, err)
-		}
 		value, err := encodeJSON(field)
 		if err != nil {
 			return nil, invalid("option %s: %w", name, err)
@@ -49,17 +46,6 @@ func (o QueueOptions) members() (map[string]json.RawMessage, error) {
 		members[name] = json.RawMessage("null")
 	}
 	return members, nil
-}
-
-// textsOf returns the texts in a field of QueueOptions.
-func textsOf(field any) []string {
-	if text, ok := field.(**string); ok && *text != nil {
-		return []string{**text}
-	}
-	if weights, ok := field.(**map[string]int); ok && *weights != nil {
-		return slices.Collect(maps.Keys(**weights))
-	}
-	return nil
 }
 
 // UnmarshalJSON skips unknown members, which a newer broker may send. Check input from people

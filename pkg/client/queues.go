@@ -98,13 +98,6 @@ func (c *Client) SQSDefinition(ctx context.Context, queue string) (SQSDefinition
 // that is empty returns to its default. So does an omitted one, except the retention period, the redrive policies,
 // and the delay and deduplication of a FIFO queue.
 func (c *Client) SetSQSDefinition(ctx context.Context, queue string, d SQSDefinition) (SQSDefinition, error) {
-	for _, texts := range []map[string]string{d.Attributes, d.Tags} {
-		for name, value := range texts {
-			if err := checkUTF8(name, value); err != nil {
-				return SQSDefinition{}, err
-			}
-		}
-	}
 	return callFor[SQSDefinition](ctx, c, Request{Method: http.MethodPut, Path: Path(queuePath+"/sqs", queue), Body: d, Idempotent: true})
 }
 
@@ -145,9 +138,6 @@ func (c *Client) ReplaceQueueOptions(ctx context.Context, name string, options Q
 }
 
 func (c *Client) configureQueue(ctx context.Context, name, mode string, options QueueOptions) (Configured, error) {
-	if err := checkUTF8(name); err != nil {
-		return Configured{}, err
-	}
 	members, err := options.members()
 	if err != nil {
 		return Configured{}, err
@@ -233,9 +223,6 @@ const bulkWait = 10 * time.Minute
 // Purge deletes the messages of a queue, and keeps its options, groups and pauses. After an error
 // some may be left, and the call can be repeated.
 func (c *Client) Purge(ctx context.Context, queue string, options PurgeOptions) (Purged, error) {
-	if err := checkUTF8(options.Partition); err != nil {
-		return Purged{}, err
-	}
 	return callFor[Purged](ctx, c, Request{
 		Method: http.MethodPost, Path: Path(queuePath+"/purge", queue), Body: options, Wait: bulkWait, Idempotent: options.DryRun,
 	})

@@ -3,7 +3,6 @@ package client
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -163,18 +162,4 @@ func convertEach[In, Out any](kind string, inputs []In, convert func(In) (Out, e
 		}
 	}
 	return outputs, nil
-}
-
-// encodeJSON returns a json.RawMessage unchanged, and encodes other values without escaping HTML.
-func encodeJSON(value any) (json.RawMessage, error) {
-	if raw, ok := value.(json.RawMessage); ok {
-		return raw, nil
-	}
-	var buffer bytes.Buffer
-	encoder := json.NewEncoder(&buffer)
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(value); err != nil {
-		return nil, err
-	}
-	return bytes.TrimSuffix(buffer.Bytes(), []byte("\n")), nil
 }

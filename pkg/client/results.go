@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"strconv"
 	"time"
-	"unicode/utf8"
 )
 
 // Page sizes of the lists. Pages whose elements carry payloads are shorter, to bound memory.
@@ -134,16 +133,6 @@ func timeParameter(t time.Time) string {
 		return ""
 	}
 	return t.UTC().Format(time.RFC3339Nano)
-}
-
-// checkUTF8 rejects names that encoding/json would turn into other names.
-func checkUTF8(names ...string) error {
-	for _, name := range names {
-		if !utf8.ValidString(name) {
-			return invalid("%q is not valid UTF-8", name)
-		}
-	}
-	return nil
 }
 
 // Seconds is a duration that the broker reports in whole seconds.

@@ -36,9 +36,6 @@ type StreamRegistration struct {
 // RegisterStreamQuery creates a query or finds the existing one. Without Reset, another hash is an
 // error that matches [ErrQueryChanged].
 func (c *Client) RegisterStreamQuery(ctx context.Context, query StreamQuery) (registration StreamRegistration, err error) {
-	if err := checkUTF8(query.Name, query.SourceQueue, query.SinkQueue, query.ConfigHash); err != nil {
-		return registration, err
-	}
 	err = c.Do(ctx, Request{Method: http.MethodPost, Path: "/streams/v1/queries", Body: query, Idempotent: true}, &registration)
 	if e, ok := errors.AsType[*Error](err); ok && e.StatusCode == http.StatusConflict {
 		err = fmt.Errorf("%w: %w", ErrQueryChanged, err)
@@ -91,9 +88,6 @@ type StateRow struct {
 
 // StreamState reads the state of a query in one source partition, in byte order of the keys.
 func (c *Client) StreamState(ctx context.Context, queryID, partitionID string, filter StateFilter) ([]StateRow, error) {
-	if err := checkUTF8(append([]string{filter.KeyPrefix}, filter.Keys...)...); err != nil {
-		return nil, err
-	}
 	body := struct {
 		StateFilter
 		QueryID     string `json:"query_id"`

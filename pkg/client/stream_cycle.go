@@ -163,9 +163,7 @@ func (c Cycle) addAck(members map[string]any) error {
 
 func (op StateOp) members() (map[string]any, error) {
 	members := map[string]any{"type": "delete", "key": op.Key, "expected_version": op.IfVersion}
-	switch err := checkUTF8(op.Key); {
-	case err != nil:
-		return nil, err
+	switch {
 	case op.Delete && op.Value != nil:
 		return nil, invalid("set only one of Value and Delete")
 	case op.Delete:

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/queenmq/queen/pkg/client"
@@ -23,17 +24,38 @@ func TestTextThatIsNotUTF8IsNotSent(t *testing.T) {
 	}
 	const bad = "caf\xe9"
 	ctx := t.Context()
-	for name, err := range map[string]error{
-		"a label":            errorOf(c.ConfigureQueue(ctx, "q", client.QueueOptions{Task: new(bad)})),
-		"a share":            errorOf(c.ConfigureQueue(ctx, "q", client.QueueOptions{FairnessWeights: &map[string]int{bad: 2}})),
-		"a tag":              errorOf(c.SetSQSDefinition(ctx, "q", client.SQSDefinition{Tags: map[string]string{"team": bad}})),
-		"a query":            errorOf(c.RegisterStreamQuery(ctx, client.StreamQuery{Name: bad, SourceQueue: "q"})),
-		"a key of a state":   errorOf(c.StreamState(ctx, "query", "partition", client.StateFilter{Keys: []string{bad}})),
-		"a wait's partition": errorOf(c.Wait(ctx, "q", "g", client.WaitOptions{Partition: bad})),
-		"an ephemeral group": errorOf(c.Ephemeral("q").Ack(ctx, bad, client.EphemeralAck{ID: "e:1:p:1"})),
+	for field, err := range map[string]error{
+		"option task: the text":             errorOf(c.ConfigureQueue(ctx, "q", client.QueueOptions{Task: new(bad)})),
+		`option fairnessWeights: "caf\xe9"`: errorOf(c.ConfigureQueue(ctx, "q", client.QueueOptions{FairnessWeights: &map[string]int{bad: 2}})),
+		"tags.team":                         errorOf(c.SetSQSDefinition(ctx, "q", client.SQSDefinition{Tags: map[string]string{"team": bad}})),
+		"name":                              errorOf(c.RegisterStreamQuery(ctx, client.StreamQuery{Name: bad, SourceQueue: "q"})),
+		"keys[1]":                           errorOf(c.StreamState(ctx, "query", "partition", client.StateFilter{Keys: []string{"\uFFFD", bad}})),
+		"partition":                         errorOf(c.Wait(ctx, "q", "g", client.WaitOptions{Partition: bad})),
+		"group":                             errorOf(c.Ephemeral("q").Ack(ctx, bad, client.EphemeralAck{ID: "e:1:p:1"})),
+		"filter.a[0]":                       errorOf(c.SetWebhook(ctx, client.WebhookSet{Queue: "q", Group: "g", Options: client.WebhookOptions{Filter: map[string][]string{"a": {bad}}}})),
+		"kv[0].key":                         errorOf(c.Commit(ctx, client.Transaction{Keys: []client.KeyOp{client.KeyDelete{Namespace: "n", Key: bad}}})),
 	} {
-		if !errors.Is(err, client.ErrInvalid) || !strings.Contains(err.Error(), `"caf\xe9" is not valid UTF-8`) {
-			t.Errorf("%s: got %v", name, err)
+		if !errors.Is(err, client.ErrInvalid) || !strings.HasSuffix(": "+err.Error(), ": "+field+" is not valid UTF-8") {
+			t.Errorf("%s: got %v", field, err)
 		}
+	}
+}
+
+// An ack that is not sent would leave its message leased.
+func TestTheErrorOfAnAckMayHaveAnyBytes(t *testing.T) {
+	t.Parallel()
+	var sent atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		sent.Add(1)
+		w.WriteHeader(http.StatusForbidden)
+	}))
+	defer server.Close()
+	c, err := client.New(client.Config{URLs: []string{server.URL}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = c.Ack(t.Context(), client.Ack{TransactionID: "t", PartitionID: "p", Status: client.AckFailed, Error: "caf\xe9"})
+	if sent.Load() != 1 {
+		t.Errorf("the ack was not sent: %v", err)
 	}
 }

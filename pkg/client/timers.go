@@ -45,11 +45,13 @@ func (o TimerSet) timerMembers(ctx context.Context, c *Client) (map[string]any, 
 	if len(item.headers) > 0 {
 		m["headers"] = item.headers
 	}
-	return m, checkUTF8(o.Key)
+	return m, nil
 }
 
+var _ TimerOp = TimerCancel{}
+
 func (o TimerCancel) timerMembers(context.Context, *Client) (map[string]any, error) {
-	return map[string]any{"op": "cancel", "queue": o.Queue, "timerKey": o.Key}, checkUTF8(o.Queue, o.Key)
+	return map[string]any{"op": "cancel", "queue": o.Queue, "timerKey": o.Key}, nil
 }
 
 // timerOperations returns the operations as the API takes them.

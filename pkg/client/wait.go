@@ -40,9 +40,6 @@ type WaitOptions struct {
 // Wait returns when a group has passed a message, a partition or a queue, cannot do so, or the time is up. None of these
 // is an error, so compare the state with [WaitCompleted].
 func (c *Client) Wait(ctx context.Context, queue, group string, o WaitOptions) (WaitState, error) {
-	if err := checkUTF8(o.Partition); err != nil {
-		return "", err
-	}
 	timeout := cmp.Or(o.Timeout, DefaultWaitTimeout)
 	body := struct {
 		Partition   string `json:"partition,omitempty"`

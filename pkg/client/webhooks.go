@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 )
 
 const (
@@ -136,9 +135,6 @@ func NewWebhookSecret() string {
 // Without a Secret, the call is not repeated after an attempt that may have taken effect, because only
 // the first response has the generated secret. After such an error, call it again with a Secret.
 func (c *Client) SetWebhook(ctx context.Context, s WebhookSet) (Webhook, error) {
-	if err := s.checkText(); err != nil {
-		return Webhook{}, err
-	}
 	body := struct {
 		URL     string             `json:"url"`
 		Secret  string             `json:"secret,omitempty"`
@@ -151,23 +147,6 @@ func (c *Client) SetWebhook(ctx context.Context, s WebhookSet) (Webhook, error) 
 		err = fmt.Errorf("%w; if this call created the webhook, its generated secret is lost, so set another", err)
 	}
 	return w, err
-}
-
-// checkText rejects text that encoding/json would change. Its errors quote no credential.
-func (s WebhookSet) checkText() error {
-	if !utf8.ValidString(s.URL) {
-		return invalid("the URL is not valid UTF-8")
-	}
-	for name, value := range s.Headers {
-		if !utf8.ValidString(value) {
-			return invalid("the value of the header %q is not valid UTF-8", name)
-		}
-	}
-	var filter []string
-	for name, values := range s.Options.Filter {
-		filter = append(append(filter, name), values...)
-	}
-	return checkUTF8(filter...)
 }
 
 // headers returns the member headers, in which null keeps a stored value.

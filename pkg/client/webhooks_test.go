@@ -34,7 +34,6 @@ func TestSetWebhookRejectsWhatItCannotSend(t *testing.T) {
 		{Queue: "q"},
 		{Queue: "q", Group: "g", URL: "secret\xff"},
 		{Queue: "q", Group: "g", Headers: map[string]string{"A": "secret\xff"}},
-		{Queue: "q", Group: "g", Options: WebhookOptions{Filter: map[string][]string{"a": {"\xff"}}}},
 	} {
 		_, err := mustNew(t, Config{URLs: []string{url}}).SetWebhook(t.Context(), s)
 		require.ErrorIs(t, err, ErrInvalid)
