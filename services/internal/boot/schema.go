@@ -37,7 +37,7 @@ func (d *Database) InstallSchema(ctx context.Context, roles ...string) error {
 
 func (d *Database) applySchema(ctx context.Context) error {
 	began := time.Now()
-	res, err := schema.Apply(ctx, d.DB, schema.Options{Logger: d.log, LockBudget: forever, TurnBudget: forever})
+	res, err := schema.Apply(ctx, d.DB, schema.Options{Logger: d.log})
 	switch {
 	case err != nil:
 		return fmt.Errorf("apply schema: %w", err)

@@ -16,20 +16,15 @@ import (
 const (
 	// lockID is the session advisory lock that serialises appliers.
 	lockID = 778120010
+	// appliersLock is the condition on a row l of pg_locks that it is the granted lock $1.
+	appliersLock = `l.locktype = 'advisory' AND l.classid = 0 AND l.objid = $1::int::oid AND l.objsubid = 1 AND l.granted
+		AND l.database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())`
 
 	minServerVersion = 150000
-
-	lockBudgetDefault = time.Minute
-	turnBudgetDefault = 2 * time.Minute
 )
 
 // Options configures Apply. The zero value is valid.
 type Options struct {
-	// LockBudget is the total time that Apply may wait for other sessions' locks. Zero means one
-	// minute.
-	LockBudget time.Duration
-	// TurnBudget is how long Apply may wait for another applier. Zero means two minutes.
-	TurnBudget time.Duration
 	// Force applies the files even if the database is up to date.
 	Force bool
 	// Logger receives progress messages. Nil discards them.
@@ -37,12 +32,6 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.LockBudget <= 0 {
-		o.LockBudget = lockBudgetDefault
-	}
-	if o.TurnBudget <= 0 {
-		o.TurnBudget = turnBudgetDefault
-	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -62,8 +51,9 @@ type Result struct {
 // Apply brings the database to this build's schema. It is safe to call from
 // any number of processes at once and on a database under traffic. It needs a
 // connection that stays on one server session: direct, or a pooler in session
-// mode. The errors are ErrServerTooOld, ErrEncoding, ErrTooNew,
-// ErrDamaged, ErrPrivilege, a *BlockedError, or the failing file and cause.
+// mode. It waits for other sessions' locks until ctx ends, and logs who holds them.
+// The errors are ErrServerTooOld, ErrEncoding, ErrTooNew, ErrDamaged, ErrPrivilege,
+// or the failing file and cause.
 func Apply(ctx context.Context, db *pgdb.DB, opts Options) (Result, error) {
 	files, err := embedded()
 	if err != nil {
@@ -86,9 +76,6 @@ func applyFiles(ctx context.Context, db *pgdb.DB, files fileSet, expected []obje
 	if err := checkServer(ctx, conn); err != nil {
 		return Result{}, err
 	}
-	if err := checkEncoding(ctx, conn); err != nil {
-		return Result{}, err
-	}
 	a := &applier{conn: conn, db: db, opts: opts, files: files, expected: expected}
 	result, err := a.run(ctx)
 	if err == nil {
@@ -103,8 +90,7 @@ type applier struct {
 	opts     Options
 	files    fileSet
 	expected []object
-	pid      int32         // the backend's pid; a pooler reports a different one in the protocol
-	waited   time.Duration // total time spent waiting for locks
+	pid      int32 // the backend's pid; a pooler reports a different one in the protocol
 
 	lockTimeout time.Duration // the session's setting
 }
@@ -258,8 +244,6 @@ func (a *applier) lock(ctx context.Context) error {
 	if _, err := a.conn.Exec(ctx, `SET idle_session_timeout = '10s'`); err != nil {
 		return fmt.Errorf("set the idle timeout: %w", err)
 	}
-	const held = `l.locktype = 'advisory' AND l.classid = 0 AND l.objid = $1::int::oid AND l.objsubid = 1 AND l.granted
-		AND l.database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())`
 	statement := fmt.Sprintf("advisory lock %d, which another applier holds", lockID)
 	began := time.Now()
 	for logged := began; ; {
@@ -270,13 +254,10 @@ func (a *applier) lock(ctx context.Context) error {
 		if got {
 			return nil
 		}
-		if late := time.Since(began) > a.opts.TurnBudget; late || time.Since(logged) >= waitLogInterval {
-			pids, err := a.lockers(ctx, held, lockID)
+		if time.Since(logged) >= waitLogInterval {
+			pids, err := lockers(ctx, a.conn, appliersLock, lockID)
 			if err != nil {
 				return err
-			}
-			if late {
-				return &BlockedError{Statement: statement, Waited: a.opts.TurnBudget, Sessions: a.describe(ctx, pids)}
 			}
 			logged = time.Now()
 			a.logWait(ctx, statement, began, pids)

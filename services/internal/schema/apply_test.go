@@ -56,7 +56,8 @@ func TestAnIdenticalBootDoesNotWaitForAnotherApplier(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	holdAppliersLock(t, db)
-	_, err := schema.Apply(t.Context(), db, schema.Options{TurnBudget: 1})
+	ctx, log := withoutWaiting(t)
+	_, err := schema.Apply(ctx, db, schema.Options{Logger: log})
 	require.NoError(t, err)
 }
 

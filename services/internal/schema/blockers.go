@@ -49,7 +49,6 @@ type conflict struct {
 	began     time.Time
 	timeout   time.Duration
 	blockers  []blocker // empty if none was seen
-	cause     error
 }
 
 // nextTimeout returns the lock timeout for the attempt that begins now.
@@ -108,8 +107,8 @@ func (a *applier) blockers(ctx context.Context) (found []blocker, err error) {
 	return found, err
 }
 
-// outwait returns when the next attempt may begin, or a *BlockedError when the budget is used up. It polls
-// throughout, which also keeps the session from being ended as idle.
+// outwait returns when the next attempt may begin. It polls throughout, which also keeps the session from being
+// ended as idle.
 func (a *applier) outwait(ctx context.Context, c conflict) error {
 	rest := restFactor * min(max(time.Since(c.began), lockTimeoutMin), c.timeout)
 	rested := time.Now().Add(rest + rand.N(rest))
@@ -118,10 +117,6 @@ func (a *applier) outwait(ctx context.Context, c conflict) error {
 		pids, err := a.stillBlocking(ctx, c.blockers)
 		if err != nil {
 			return err
-		}
-		// Rather than give up without naming anybody, make another attempt, which is longer.
-		if waited := a.waited + time.Since(c.began); waited > a.opts.LockBudget && (len(pids) > 0 || c.timeout == lockTimeoutMax) {
-			return &BlockedError{Statement: c.statement, Waited: waited, Sessions: a.describe(ctx, pids), Cause: c.cause}
 		}
 		if len(pids) == 0 && time.Now().After(rested) {
 			return nil
@@ -151,12 +146,12 @@ func (a *applier) stillBlocking(ctx context.Context, blockers []blocker) ([]int3
 	for i, b := range blockers {
 		keys[i] = b.Key
 	}
-	return a.lockers(ctx, lockKey+` = ANY ($1)`, keys)
+	return lockers(ctx, a.conn, lockKey+` = ANY ($1)`, keys)
 }
 
 // lockers returns the processes of the rows l of pg_locks that meet a condition.
-func (a *applier) lockers(ctx context.Context, condition string, arg any) (pids []int32, err error) {
-	err = a.conn.QueryRow(ctx, `SELECT ARRAY(SELECT DISTINCT coalesce(l.pid, 0) FROM pg_catalog.pg_locks AS l WHERE `+condition+`)`, arg).Scan(&pids)
+func lockers(ctx context.Context, conn *pgx.Conn, condition string, arg any) (pids []int32, err error) {
+	err = conn.QueryRow(ctx, `SELECT ARRAY(SELECT DISTINCT coalesce(l.pid, 0) FROM pg_catalog.pg_locks AS l WHERE `+condition+`)`, arg).Scan(&pids)
 	if err != nil {
 		return nil, fmt.Errorf("read the locks of other sessions: %w", err)
 	}

@@ -42,7 +42,7 @@ func withTable(t *testing.T, db *pgdb.DB) *pgdb.DB {
 // upgrade starts to apply one file, and returns the channel of the result.
 func upgrade(t *testing.T, db *pgdb.DB, sql string, log func(string)) <-chan error {
 	t.Helper()
-	opts := schema.Options{LockBudget: 2 * time.Minute}
+	var opts schema.Options
 	if log != nil {
 		opts.Logger = slog.New(onLog{slog.DiscardHandler, log})
 	}

@@ -28,11 +28,6 @@ func Check(ctx context.Context, db *pgdb.DB) error {
 		if newer, err := rec.newer(); newer {
 			return err
 		}
-		if !rec.exists {
-			if err := checkEncoding(ctx, conn); err != nil {
-				return err
-			}
-		}
 		if rec.exists && len(rec.files) == 0 {
 			return checkByHand(ctx, conn)
 		}
@@ -59,16 +54,16 @@ func Installed(ctx context.Context, db *pgdb.DB) (generation int, err error) {
 // the first Apply, which is recognised by its lock, and in a dump without data, which is accepted only if
 // RepairCopy can recreate its rows.
 func checkByHand(ctx context.Context, conn *pgx.Conn) error {
-	var applying, repairable bool
-	err := conn.QueryRow(ctx, `SELECT EXISTS (SELECT 1 FROM pg_catalog.pg_locks
-		WHERE locktype = 'advisory' AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())
-		  AND classid = 0 AND objid = $1::int::oid AND objsubid = 1 AND granted),
-		to_regprocedure('queen.copy_rows_v1()') IS NOT NULL`, lockID).Scan(&applying, &repairable)
+	appliers, err := lockers(ctx, conn, appliersLock, lockID)
 	if err != nil {
-		return fmt.Errorf("look for an applier: %w", err)
+		return err
 	}
-	if applying {
+	if len(appliers) > 0 {
 		return fmt.Errorf("%w: it is being applied", ErrNotReady)
+	}
+	var repairable bool
+	if err := conn.QueryRow(ctx, `SELECT to_regprocedure('queen.copy_rows_v1()') IS NOT NULL`).Scan(&repairable); err != nil {
+		return fmt.Errorf("look for the repair of copies: %w", err)
 	}
 	if !repairable {
 		return fmt.Errorf("%w: queen.schema_files is empty, and the schema is incomplete or older than generation %d", ErrNotReady, Generation)
@@ -76,15 +71,24 @@ func checkByHand(ctx context.Context, conn *pgx.Conn) error {
 	return nil
 }
 
-// checkServer rejects a PostgreSQL version that is too old and names it in the error.
+// checkServer rejects a PostgreSQL version that is too old. It also rejects a database that is not UTF8, where
+// PostgreSQL cannot store every JSON text, unless Queen is installed in it already.
 func checkServer(ctx context.Context, conn *pgx.Conn) error {
 	var number int
-	var name string
-	const q = `SELECT current_setting('server_version_num')::int, current_setting('server_version')`
-	if err := conn.QueryRow(ctx, q).Scan(&number, &name); err != nil {
-		return fmt.Errorf("read the server version: %w", err)
+	var version, encoding, database string
+	var installed bool
+	err := conn.QueryRow(ctx, `SELECT current_setting('server_version_num')::int, current_setting('server_version'),
+		current_setting('server_encoding'), current_database(), EXISTS (
+			SELECT 1 FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+			WHERE n.nspname = 'queen' AND c.relname IN ('schema_files', 'queues'))`).Scan(&number, &version, &encoding, &database, &installed)
+	if err != nil {
+		return fmt.Errorf("read the server's version and encoding: %w", err)
 	}
-	return admitServer(number, name)
+	if err := admitServer(number, version); err != nil || encoding == "UTF8" || installed {
+		return err
+	}
+	return fmt.Errorf("%w: database %q is %s; create one with CREATE DATABASE queen TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'",
+		ErrEncoding, database, encoding)
 }
 
 func admitServer(number int, name string) error {

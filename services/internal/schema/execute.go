@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"regexp"
 	"strings"
 	"time"
 
@@ -19,34 +18,29 @@ const (
 	shortStatement = 80
 )
 
-// guarded lists the statements that lock their table before PostgreSQL finds that they have nothing to do. The lock
-// would wait for all current writers and block later ones. Each query reports whether the object exists.
-var guarded = []struct { //nolint:gochecknoglobals // a constant table
-	form   *regexp.Regexp
-	exists string // its parameters are the two groups of form
-}{
-	{
-		regexp.MustCompile(`^CREATE (?:UNIQUE )?INDEX IF NOT EXISTS (\w+)\s+ON (\w+)\.`),
-		`SELECT to_regclass($2::text || '.' || $1::text) IS NOT NULL`,
-	},
-	{
-		regexp.MustCompile(`^ALTER TABLE (?:IF EXISTS )?(\S+) ADD COLUMN IF NOT EXISTS (\w+)`),
-		`SELECT EXISTS (SELECT FROM pg_catalog.pg_attribute WHERE attrelid = to_regclass($1) AND attname = $2)`,
-	},
-	{
-		regexp.MustCompile(`^CREATE OR REPLACE TRIGGER (\w+) .*? ON (\S+)`),
-		`SELECT EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgname = $1 AND tgrelid = to_regclass($2))`,
-	},
-}
+// existsQuery reports whether the statement $1 is the one that adds an existing index, column or trigger.
+const existsQuery = `
+WITH rel AS (
+	SELECT c.oid, c.relname, n.nspname || '.' || c.relname AS name
+	FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+	WHERE n.nspname IN ('queen', 'queen_streams') AND strpos($1, c.relname) > 0
+), starts (tab, start) AS (
+	SELECT r.name, format('CREATE %sINDEX IF NOT EXISTS %s ', CASE WHEN i.indisunique THEN 'UNIQUE ' END, x.relname)
+	FROM rel AS r JOIN pg_catalog.pg_index AS i ON i.indrelid = r.oid JOIN rel AS x ON x.oid = i.indexrelid
+	UNION ALL
+	SELECT r.name, format('ALTER TABLE IF EXISTS %s ADD COLUMN IF NOT EXISTS %s ', r.name, a.attname)
+	FROM rel AS r JOIN pg_catalog.pg_attribute AS a ON a.attrelid = r.oid
+	UNION ALL
+	SELECT r.name, format('CREATE OR REPLACE TRIGGER %s ', t.tgname)
+	FROM rel AS r JOIN pg_catalog.pg_trigger AS t ON t.tgrelid = r.oid
+)
+SELECT EXISTS (SELECT FROM starts WHERE starts_with($1, start) AND strpos($1, ' ' || tab || ' ') > 0)`
 
-// alreadyThere reports whether a statement adds an index, a column or a trigger that exists.
+// alreadyThere reports whether a statement adds an index, a column or a trigger that exists. Those statements lock their
+// table before PostgreSQL finds that they have nothing to do. The lock would wait for all current writers and block later ones.
 func (a *applier) alreadyThere(ctx context.Context, statement string) (exists bool, err error) {
-	for _, g := range guarded {
-		if m := g.form.FindStringSubmatch(statement); m != nil {
-			if err := a.conn.QueryRow(ctx, g.exists, m[1], m[2]).Scan(&exists); err != nil {
-				return false, fmt.Errorf("check whether %q is needed: %w", shorten(statement), err)
-			}
-		}
+	if err := a.conn.QueryRow(ctx, existsQuery, oneLine(statement)).Scan(&exists); err != nil {
+		return false, fmt.Errorf("check whether %q is needed: %w", shorten(statement), err)
 	}
 	return exists, nil
 }
@@ -59,8 +53,7 @@ func (a *applier) execute(ctx context.Context, statement string, args ...any) er
 	})
 }
 
-// retry runs a transaction. After a conflict with other sessions it tries again, until the total wait
-// exceeds the budget.
+// retry runs a transaction. After a conflict with other sessions it tries again.
 func (a *applier) retry(ctx context.Context, what string, transaction func() error) error {
 	for timeout := lockTimeoutMin; ; {
 		began := time.Now()
@@ -71,11 +64,10 @@ func (a *applier) retry(ctx context.Context, what string, transaction func() err
 		if !retriable(err) {
 			return fmt.Errorf("%s: %w", what, err)
 		}
-		c := conflict{statement: what, began: began, timeout: timeout, blockers: blockers, cause: err}
+		c := conflict{statement: what, began: began, timeout: timeout, blockers: blockers}
 		if err := a.outwait(ctx, c); err != nil {
 			return err
 		}
-		a.waited += time.Since(began)
 		timeout = c.nextTimeout()
 	}
 }
@@ -142,10 +134,6 @@ func explainRead(err error, cfg pgdb.Config) error {
 	return err
 }
 
-func shorten(s string) string {
-	s = strings.Join(strings.Fields(s), " ")
-	if r := []rune(s); len(r) > shortStatement {
-		return string(r[:shortStatement]) + "..."
-	}
-	return s
-}
+func oneLine(statement string) string { return strings.Join(strings.Fields(statement), " ") }
+
+func shorten(statement string) string { return fmt.Sprintf("%.*s", shortStatement, oneLine(statement)) }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -62,7 +61,8 @@ func TestAQueueOptionNeedsThreeLinesOfSQL(t *testing.T) {
 
 	exec(t, db, `UPDATE queen.schema_files SET sha256 = 'other' WHERE name = 'schema.sql'`)
 	session(t, db, `LOCK TABLE queen.queues IN ROW EXCLUSIVE MODE`)
-	_, err = schema.ApplyFS(t.Context(), db, files, schema.Options{LockBudget: time.Nanosecond})
+	ctx, log := withoutWaiting(t)
+	_, err = schema.ApplyFS(ctx, db, files, schema.Options{Logger: log})
 	require.NoError(t, err, "re-applying does not lock the table when the column exists")
 }
 

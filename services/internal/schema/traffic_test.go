@@ -1,10 +1,12 @@
 package schema_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -19,62 +21,58 @@ import (
 	"github.com/queenmq/queen/services/internal/testing/pgtest"
 )
 
-// onWarn calls fn at the first warning.
-type onWarn struct {
-	slog.Handler
-	once *sync.Once
-	fn   func()
-}
-
-func (h onWarn) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
-
-func (h onWarn) Handle(context.Context, slog.Record) error {
-	h.once.Do(h.fn)
-	return nil
-}
-
 const lockProcedures = `LOCK TABLE pg_catalog.pg_proc IN SHARE MODE`
 
-func TestGivingUpNamesTheBlockingSession(t *testing.T) {
-	t.Parallel()
-	db := pgtest.New(t)
-	blocker := session(t, db, lockProcedures)
-
-	_, err := schema.Apply(t.Context(), db, schema.Options{Force: true, LockBudget: time.Millisecond})
-	var blocked *schema.BlockedError
-	require.ErrorAs(t, err, &blocked)
-	require.ErrorIs(t, err, schema.ErrBlocked)
-	require.Len(t, blocked.Sessions, 1)
-	require.Contains(t, err.Error(), fmt.Sprintf("pid %d,", blocker.PgConn().PID()))
-	require.Contains(t, err.Error(), "application queen-test")
-	require.Contains(t, err.Error(), "idle in transaction since 2")
-	require.Contains(t, err.Error(), "LOCK TABLE")
-}
-
-func TestApplyRetriesUntilLockIsReleased(t *testing.T) {
-	t.Parallel()
-	db := pgtest.New(t)
-	exec(t, db, `UPDATE queen.schema_files SET sha256 = 'other' WHERE name = 'privileges.sql'`)
-	blocker := session(t, db, lockProcedures)
-	warned := false
-	log := slog.New(onWarn{Handler: slog.DiscardHandler, once: &sync.Once{}, fn: func() {
-		warned = true
-		_, err := blocker.Exec(context.Background(), "COMMIT")
-		require.NoError(t, err)
+// onWait returns a logger that calls fn with the text of each warning about a lock.
+func onWait(fn func(text string)) *slog.Logger {
+	return slog.New(onLog{slog.DiscardHandler, func(text string) {
+		if strings.Contains(text, "waits for a lock") {
+			fn(text)
+		}
 	}})
-	result, err := schema.Apply(t.Context(), db, schema.Options{Logger: log})
-	require.NoError(t, err)
-	require.True(t, warned)
-	require.NotEmpty(t, result.Applied)
 }
 
-func TestTimeoutNamesTheOtherApplier(t *testing.T) {
+// withoutWaiting returns a context and a logger for an Apply that must wait for no lock.
+func withoutWaiting(t *testing.T) (context.Context, *slog.Logger) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	t.Cleanup(cancel)
+	return ctx, onWait(func(text string) {
+		t.Error(text)
+		cancel()
+	})
+}
+
+// applyAfter applies the files, and has holder run release when the applier warns. It returns that warning.
+func applyAfter(t *testing.T, db *pgdb.DB, holder *pgx.Conn, release string) (warning string) {
+	t.Helper()
+	exec(t, db, `UPDATE queen.schema_files SET sha256 = 'other' WHERE name = 'privileges.sql'`)
+	result, err := schema.Apply(t.Context(), db, schema.Options{Logger: onWait(func(text string) {
+		warning = cmp.Or(warning, text)
+		_, err := holder.Exec(t.Context(), release)
+		require.NoError(t, err)
+	})})
+	require.NoError(t, err)
+	require.NotEmpty(t, result.Applied)
+	return warning
+}
+
+func TestApplyNamesTheBlockingSessionAndWaitsForIt(t *testing.T) {
+	t.Parallel()
+	db := pgtest.New(t)
+	blocker := session(t, db, lockProcedures)
+	warning := applyAfter(t, db, blocker, "COMMIT")
+	require.Equal(t, 1, strings.Count(warning, "pid "))
+	for _, part := range []string{fmt.Sprintf("pid %d,", blocker.PgConn().PID()), "application queen-test", "idle in transaction since 2", "LOCK TABLE"} {
+		require.Contains(t, warning, part)
+	}
+}
+
+func TestApplyNamesTheOtherApplierAndWaitsForIt(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	other := holdAppliersLock(t, db)
-	_, err := schema.Apply(t.Context(), db, schema.Options{Force: true, TurnBudget: time.Millisecond})
-	require.ErrorIs(t, err, schema.ErrBlocked)
-	require.ErrorContains(t, err, fmt.Sprintf("pid %d,", other.PgConn().PID()))
+	require.Contains(t, applyAfter(t, db, other, "SELECT pg_advisory_unlock_all()"), fmt.Sprintf("pid %d,", other.PgConn().PID()))
 }
 
 func TestACancelledApplyEndsAtOnce(t *testing.T) {
@@ -99,7 +97,8 @@ func TestReapplyingTakesNoLockThatTrafficHolds(t *testing.T) {
 			FOR r IN SELECT c.oid::regclass AS t FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace
 				WHERE n.nspname IN ('queen', 'queen_streams') AND c.relkind = 'r' AND c.relname <> 'schema_files'
 			LOOP EXECUTE format('LOCK %s IN ROW EXCLUSIVE MODE; LOCK %1$s IN SHARE UPDATE EXCLUSIVE MODE', r.t); END LOOP; END $$`)
-	_, err := schema.Apply(t.Context(), db, schema.Options{Force: true, LockBudget: time.Nanosecond})
+	ctx, log := withoutWaiting(t)
+	_, err := schema.Apply(ctx, db, schema.Options{Force: true, Logger: log})
 	require.NoError(t, err)
 	granted, err := schema.Grant(t.Context(), db, newRole(t, db, "runtime").Config().User)
 	require.NoError(t, err)
