@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,6 +11,22 @@ import (
 
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
+
+// awaitLooks waits until the only pop of the brokers has looked for messages n more times, by a claim or by a re-check.
+func awaitLooks(t *testing.T, b *harness.Broker, n float64) {
+	t.Helper()
+	looks := func() (sum float64) {
+		for _, one := range b.Each {
+			families := harness.Families(t, one.Client)
+			for _, series := range slices.Concat(families["queen_pop_claims_total"].GetMetric(), families["queen_pop_rechecks_total"].GetMetric()) {
+				sum += series.GetCounter().GetValue()
+			}
+		}
+		return sum
+	}
+	before := looks()
+	harness.Eventually(t, time.Minute, "the waiting pop looks again", func() bool { return looks() >= before+n })
+}
 
 func TestWaitingPopDoesNotCreateADeletedQueue(t *testing.T) {
 	t.Parallel()
@@ -22,7 +39,7 @@ func TestWaitingPopDoesNotCreateADeletedQueue(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, q := shared(t)
+			b, q := harness.Start(t), queueName(t)
 			exists := func() bool { return b.Get(t, "/api/v1/resources/queues/"+q).Status == http.StatusOK }
 			w := park(t.Context(), b, path(q))
 			harness.Eventually(t, time.Minute, "a new pop creates the queue, and is recorded", func() bool {
@@ -30,7 +47,7 @@ func TestWaitingPopDoesNotCreateADeletedQueue(t *testing.T) {
 					`SELECT count(*) > 0 FROM queen.consumer_polls WHERE target = queen.consumer_poll_target_v1($1, '', '')`, q)
 			})
 			require.Equal(t, []any{"lab"}, b.DeleteQueue(t, q)["pollingGroups"])
-			sleep(t.Context(), 2500*time.Millisecond) // two re-checks
+			awaitLooks(t, b, 3) // the first may have begun before the deletion
 			require.False(t, exists())
 
 			b.Configure(t, q, `{}`)
@@ -42,12 +59,12 @@ func TestWaitingPopDoesNotCreateADeletedQueue(t *testing.T) {
 
 func TestNewPopCreatesADeletedQueueBesideAWaitingOne(t *testing.T) {
 	t.Parallel()
-	b, q := shared(t)
+	b, q := harness.Start(t), queueName(t)
 	exists := func() bool { return b.Get(t, "/api/v1/resources/queues/"+q).Status == http.StatusOK }
 	go func() { _, _ = b.TryPop(t.Context(), harness.PopPath(q, "consumerGroup=lab&wait=true&timeout=60000")) }()
 	harness.Eventually(t, time.Minute, "the queue", exists)
 	b.DeleteQueue(t, q)
-	sleep(t.Context(), 1500*time.Millisecond) // the waiting pop finds the queue gone
+	awaitLooks(t, b, 2) // the waiting pop finds the queue gone
 	b.RequireNone(t, harness.PopPath(q, "consumerGroup=lab&wait=true&timeout=100"))
 	require.True(t, exists())
 }

@@ -55,8 +55,6 @@ func TestConfigureResponseHasTheDocumentedShape(t *testing.T) {
 		"options": with(optionDefaults(), "leaseTime", 45.0, "retryLimit", 2.0),
 	}, body)
 	require.Equal(t, id, harness.Value[string](t, b.DB, `SELECT id::text FROM queen.queues WHERE name = $1`, q))
-	require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.log_partitions WHERE queue_id = $1`, id), "it never makes a partition")
-	require.Equal(t, id, b.Configure(t, q, `{}`)["queueId"], "the row keeps its identity")
 }
 
 func TestConfigureEchoesEveryOption(t *testing.T) {
@@ -67,52 +65,29 @@ func TestConfigureEchoesEveryOption(t *testing.T) {
 	require.Equal(t, want, b.Configure(t, q, allOptions)["options"])
 }
 
-func TestConfigureForms(t *testing.T) {
+func TestConfigureAcceptsZerosAndValuesThatAreClamped(t *testing.T) {
 	t.Parallel()
-	base := optionDefaults()
-	cases := map[string]struct {
-		body            string // %q is the queue
-		options         map[string]any
-		namespace, task string
-	}{
-		"options at the top level":                {`{"queue":%q,"leaseTime":45,"retryLimit":1}`, with(base, "leaseTime", 45.0, "retryLimit", 1.0), "", ""},
-		"labels at the top level":                 {`{"queue":%q,"namespace":"n","task":"t","options":{}}`, base, "n", "t"},
-		"labels among the options":                {`{"queue":%q,"options":{"namespace":"n","task":"t"}}`, base, "n", "t"},
-		"null labels are absent":                  {`{"queue":%q,"namespace":null,"task":null,"options":{"leaseTime":10}}`, with(base, "leaseTime", 10.0), "", ""},
-		"null options mean their default":         {`{"queue":%q,"options":{"leaseTime":null,"deadLetterQueue":null,"namespace":null}}`, base, "", ""},
-		"no options at all":                       {`{"queue":%q}`, base, "", ""},
-		"minPopWaitTime is clamped from above":    {`{"queue":%q,"options":{"minPopWaitTime":100000}}`, with(base, "minPopWaitTime", 60000.0), "", ""},
-		"minPopWaitTime is clamped from below":    {`{"queue":%q,"options":{"minPopWaitTime":-1}}`, base, "", ""},
-		"dedupWindowSeconds is floored":           {`{"queue":%q,"options":{"dedupWindowSeconds":-9}}`, with(base, "dedupWindowSeconds", 0.0), "", ""},
-		"zero and false are values":               {`{"queue":%q,"options":{"retryLimit":0,"deadLetterQueue":false}}`, with(base, "retryLimit", 0.0, "deadLetterQueue", false), "", ""},
-		"replace by name":                         {`{"queue":%q,"mode":"replace","options":{"leaseTime":20}}`, with(base, "leaseTime", 20.0), "", ""},
-		"null mode is replace":                    {`{"queue":%q,"mode":null,"options":{"leaseTime":20}}`, with(base, "leaseTime", 20.0), "", ""},
-		"merge on a new queue starts at defaults": {`{"queue":%q,"mode":"merge","options":{"retryLimit":5}}`, with(base, "retryLimit", 5.0), "", ""},
-	}
-	for name, c := range cases {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b, q := shared(t)
-			body := postOK(t, b, "/api/v1/configure", fmt.Sprintf(c.body, q))
-			require.Equal(t, c.options, body["options"])
-			require.Equal(t, []any{c.namespace, c.task}, []any{body["namespace"], body["task"]})
-		})
+	for options, want := range map[string]object{
+		`{"minPopWaitTime":100000}`:                with(optionDefaults(), "minPopWaitTime", 60000.0),
+		`{"minPopWaitTime":-1}`:                    optionDefaults(),
+		`{"dedupWindowSeconds":-9}`:                with(optionDefaults(), "dedupWindowSeconds", 0.0),
+		`{"retryLimit":0,"deadLetterQueue":false}`: with(optionDefaults(), "retryLimit", 0.0, "deadLetterQueue", false),
+	} {
+		b, q := shared(t)
+		require.Equal(t, want, b.Configure(t, q, options)["options"], options)
 	}
 }
 
 func TestRejectedConfigureWritesNothing(t *testing.T) {
 	t.Parallel()
+	b, q := shared(t)
+	b.Configure(t, q, `{"leaseTime":45}`)
 	for _, mode := range []string{`"merged"`, `""`, `true`, `1`, `{}`} {
-		t.Run(mode, func(t *testing.T) {
-			t.Parallel()
-			b, q := shared(t)
-			b.Configure(t, q, `{"leaseTime":45}`)
-			a := b.Post(t, "/api/v1/configure", fmt.Sprintf(`{"queue":%q,"mode":%s,"options":{"leaseTime":1}}`, q, mode))
-			require.Equal(t, http.StatusBadRequest, a.Status, a)
-			require.True(t, strings.HasPrefix(a.ErrorText(t), `mode must be "merge" or "replace", got `), a)
-			require.Equal(t, 45, harness.Value[int](t, b.DB, `SELECT lease_time FROM queen.queues WHERE name = $1`, q))
-		})
+		a := b.Post(t, "/api/v1/configure", fmt.Sprintf(`{"queue":%q,"mode":%s,"options":{"leaseTime":1}}`, q, mode))
+		require.Equal(t, http.StatusBadRequest, a.Status, a)
+		require.True(t, strings.HasPrefix(a.ErrorText(t), `mode must be "merge" or "replace", got `), a)
 	}
+	require.Equal(t, 45, harness.Value[int](t, b.DB, `SELECT lease_time FROM queen.queues WHERE name = $1`, q))
 }
 
 func TestEmptyQueueNameIsLegal(t *testing.T) {

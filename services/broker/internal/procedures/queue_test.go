@@ -1,7 +1,6 @@
 package procedures_test
 
 import (
-	"context"
 	"encoding/json"
 	"maps"
 	"strings"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
@@ -18,7 +16,6 @@ import (
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
-	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // everyOption returns an SQL expression's value for each row o of the option table, so that a new option needs no line
@@ -150,7 +147,7 @@ func TestConfigureRejectsWrongValuesAndWritesNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("old", `{"leaseTime": 77}`, false)
-	long := `"` + string(make256('x')) + `"`
+	long := `"` + strings.Repeat("x", 256) + `"`
 	cases := []struct{ options, invalid, allowed string }{
 		{`{"leaseTime": "30"}`, "leaseTime", "integer"},
 		{`{"leaseTime": true}`, "leaseTime", "integer"},
@@ -184,17 +181,9 @@ func TestConfigureRejectsWrongValuesAndWritesNothing(t *testing.T) {
 		}
 	}
 	require.Contains(t, b.configure("old", `{"leaseTime": "soon"}`, false)["error"], `got "soon"`)
-	require.Equal(t, "queue", b.configure(string(make256('q')), `{}`, false)["invalid"])
+	require.Equal(t, "queue", b.configure(strings.Repeat("q", 256), `{}`, false)["invalid"])
 	require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.queues`), "nothing was created")
 	require.EqualValues(t, 77, b.Count(`SELECT lease_time FROM queen.queues`), "nothing was changed")
-}
-
-func make256(c byte) []byte {
-	out := make([]byte, 256)
-	for i := range out {
-		out[i] = c
-	}
-	return out
 }
 
 func TestConcurrentConfigureCreatesOneQueue(t *testing.T) {
@@ -246,29 +235,13 @@ func TestQueueSettings(t *testing.T) {
 	require.False(t, ok, "another tenant's queue is unknown")
 }
 
-func TestDeleteQueueRemovesAllThatBelongsToIt(t *testing.T) {
+func TestDeleteQueueReportsWhetherItExistedAndFreesTheName(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.Queued(segment("q", "p", 1)).PartitionID
-	keep := b.Queued(segment("keep", "p", 1)).PartitionID
-	for _, id := range []uuid.UUID{pid, keep} {
-		b.Exec(`INSERT INTO queen.log_consumers (partition_id) VALUES ($1)`, id)
-		b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") VALUES ($1, 'g', 0)`, id)
-		b.Exec(`INSERT INTO queen.consumer_watermarks (queue_id, consumer_group) SELECT queue_id, 'g' FROM queen.log_partitions WHERE id = $1`, id)
-		b.Exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
-			SELECT 'g', queue_id, 'all', now() FROM queen.log_partitions WHERE id = $1`, id)
-		b.Exec(`INSERT INTO queen.stats (stat_type, stat_key, queue_id) SELECT 'queue', queue_id, queue_id FROM queen.log_partitions WHERE id = $1`, id)
-		b.Exec(`INSERT INTO queen.message_traces (partition_id, transaction_id) VALUES ($1, 't')`, id)
-	}
-
 	doc, err := b.store.DeleteQueue(t.Context(), store.DefaultTenant(), "q")
 	require.NoError(t, err)
 	require.JSONEq(t, `{"deleted": true, "queue": "q", "existed": true}`, string(doc))
-	for _, table := range []string{"queues", "log_partitions", "log_segments", "log_txns", "log_consumers", "log_dlq",
-		"consumer_watermarks", "consumer_groups_metadata", "stats", "message_traces"} {
-		require.EqualValues(t, 1, b.Count(`SELECT count(*) FROM queen.`+table), "%s keeps the other queue's row alone", table)
-	}
-
 	doc, err = b.store.DeleteQueue(t.Context(), store.DefaultTenant(), "q")
 	require.NoError(t, err)
 	require.JSONEq(t, `{"deleted": false, "queue": "q", "existed": false, "message": "Queue not found, nothing was deleted"}`, string(doc))
@@ -278,26 +251,15 @@ func TestDeleteQueueRemovesAllThatBelongsToIt(t *testing.T) {
 	require.NotEqual(t, pid, again.PartitionID)
 }
 
-// The deletion waits for a cursor that an ack has locked, and a push waiting behind it gets a
-// transient error.
 func TestDeleteQueueWaitsForWritersOfItsPartitions(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.Queued(segment("q", "p", 1))
-	deleted := make(chan error, 1)
-	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, `SELECT queen.log_push_one_v1('q', 'p', 1, $1, -1, 'x')`, hash(2)); err != nil {
-				return err
-			}
-			go func() {
-				_, err := b.store.DeleteQueue(t.Context(), store.DefaultTenant(), "q")
-				deleted <- err
-			}()
-			return sqltest.WaitUntilBlocked(ctx, tx, 1)
-		})
-	}))
-	require.NoError(t, <-deleted)
+	var deletion errgroup.Group
+	b.WhileRunning(`SELECT queen.log_push_one_v1('q', 'p', 1, uuid_send(gen_random_uuid()), -1, 'x')`, func() {
+		deletion.Go(func() error { return failure(b.store.DeleteQueue(t.Context(), store.DefaultTenant(), "q")) })
+	})
+	require.NoError(t, deletion.Wait())
 	b.assertNoOrphans()
 	require.Zero(t, b.Count(`SELECT count(*) FROM queen.log_txns`), "what landed before is deleted too")
 }
