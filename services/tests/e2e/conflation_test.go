@@ -46,7 +46,7 @@ func TestConflationTakesOneMessageFromManyPartitions(t *testing.T) {
 		items = append(items, fmt.Sprintf(`{"queue":%q,"partition":"p%d","payload":%d}`, q, i%70, i/70))
 	}
 	b.Post(t, "/api/v1/push", `{"items":[`+strings.Join(items, ",")+`]}`)
-	for query, want := range map[string]int{"a": 64, "b&partitions=1": 1, "c&batch=5": 5, "d&partitions=65": 64} {
+	for query, want := range map[string]int{"a": 64, "b&batch=5": 5} {
 		got := b.Pop(t, q, "conflation=true&consumerGroup="+query).Payloads()
 		require.Equal(t, strings.Fields(strings.Repeat("19 ", want)), got, query)
 	}

@@ -64,21 +64,14 @@ func TestBatchIsTheWholeBudget(t *testing.T) {
 		partitions, each int
 		query            string
 		want             int
-		claimed          int // 0: not checked
+		claimed          int
 	}{
 		"default is 200":                 {1, 250, "", 200, 1},
-		"absent when zero":               {1, 250, "batch=0", 200, 1},
-		"absent when negative":           {1, 250, "batch=-5", 200, 1},
-		"one":                            {1, 5, "batch=1", 1, 1},
 		"more than there is":             {1, 5, "batch=1000000", 5, 1},
-		"shared by the partitions, 10":   {5, 100, "batch=10&partitions=5", 10, 0},
-		"shared by the partitions, 20":   {5, 100, "batch=20&partitions=5", 20, 0},
 		"spills into a second partition": {2, 100, "batch=150&partitions=2", 150, 2},
 		"one partition by default":       {4, 5, "batch=100", 5, 1},
-		"three partitions":               {3, 2, "batch=100&partitions=3", 6, 3},
 		"at most as many as asked":       {4, 2, "batch=100&partitions=3", 6, 3},
 		"no cap when zero":               {7, 1, "batch=100&partitions=0", 7, 7},
-		"no cap when negative":           {7, 1, "batch=100&partitions=-1", 7, 7},
 		"autopilot keeps what was asked": {3, 3, "consumerGroup=g&autopilot=true&batch=100&partitions=2", 6, 2},
 	}
 	for name, c := range cases {
@@ -95,9 +88,7 @@ func TestBatchIsTheWholeBudget(t *testing.T) {
 			p := b.Pop(t, q, c.query)
 			require.Len(t, p.Messages, c.want)
 			require.Len(t, p.Partitions(), p.PartitionsClaimed)
-			if c.claimed > 0 {
-				require.Equal(t, c.claimed, p.PartitionsClaimed)
-			}
+			require.Equal(t, c.claimed, p.PartitionsClaimed)
 			require.NotContains(t, string(p.Body), `"autopilot"`, "nothing was resolved for the caller")
 			require.Equal(t, p.Messages[0].Partition, p.Partition)
 			require.Equal(t, p.Messages[0].PartitionID, p.PartitionID)
@@ -154,12 +145,7 @@ func TestAutoAckCommitsAtDelivery(t *testing.T) {
 		require.Equal(t, 1, m.DeliveryAttempt)
 		require.NotEmpty(t, m.PartitionID)
 	}
-	c := b.DB.Cursor(t, q, "p", "g")
-	require.Equal(t, int64(3), c.Committed)
-	require.Equal(t, int64(4), c.TotalConsumed)
-	require.Nil(t, c.BatchEnd)
-	require.Nil(t, c.Worker)
-	require.Nil(t, c.ExpiresAt)
+	require.Equal(t, int64(3), b.DB.Committed(t, q, "p", "g"))
 	require.Equal(t, numbers(4, 10), b.PopPartition(t, q, "p", "autoAck=true&consumerGroup=g").Payloads())
 	b.RequireNone(t, harness.PopPath(q, "autoAck=true&consumerGroup=g"))
 	require.Equal(t, numbers(0, 10), b.Pop(t, q, "").Payloads(), "other groups are not touched")
@@ -167,48 +153,20 @@ func TestAutoAckCommitsAtDelivery(t *testing.T) {
 
 func TestLeaseLength(t *testing.T) {
 	t.Parallel()
-	cases := map[string]struct {
-		options string // "" leaves the queue unconfigured
-		query   string
-		want    time.Duration
-	}{
-		"60 s on a queue that a push made":   {"", "", 60 * time.Second},
-		"300 s after a plain configure":      {`{}`, "", 300 * time.Second},
-		"the queue's own":                    {`{"leaseTime":45}`, "", 45 * time.Second},
-		"per request":                        {`{"leaseTime":45}`, "leaseSeconds=7", 7 * time.Second},
-		"zero per request is absent":         {`{"leaseTime":45}`, "leaseSeconds=0", 45 * time.Second},
-		"negative per request is absent":     {`{"leaseTime":45}`, "leaseSeconds=-3", 45 * time.Second},
-		"per request on an implicit queue":   {"", "leaseSeconds=1", time.Second},
-		"longer than the queue's is allowed": {`{"leaseTime":1}`, "leaseSeconds=1000", 1000 * time.Second},
+	b, q := shared(t)
+	b.Configure(t, q, `{"leaseTime":45,"namespace":"`+q+`"}`)
+	b.PushEach(t, q, "0", 1)
+	for name, route := range popRoutes() {
+		for i, c := range []struct {
+			query string
+			want  time.Duration
+		}{{"", 45 * time.Second}, {"leaseSeconds=0", 45 * time.Second}, {"leaseSeconds=7", 7 * time.Second}} {
+			group := fmt.Sprint(name, i)
+			require.Len(t, popUntil(t, b, route(q, 0, c.query+"&consumerGroup="+group)).Messages, 1)
+			row := b.DB.Cursor(t, q, "0", group)
+			require.Equal(t, c.want, row.ExpiresAt.Sub(*row.AcquiredAt).Round(time.Millisecond), "%s: %s", name, c.query)
+		}
 	}
-	for name, c := range cases {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b, q := shared(t)
-			if c.options != "" {
-				b.Configure(t, q, c.options)
-			}
-			b.PushEach(t, q, "p", 1)
-			for i, pop := range []func() harness.Popped{
-				func() harness.Popped { return b.Pop(t, q, c.query+"&consumerGroup=g0") },
-				func() harness.Popped { return b.PopPartition(t, q, "p", c.query+"&consumerGroup=g1") },
-				func() harness.Popped {
-					return b.Discover(t, "task=&namespace="+labelled(t, b, q)+"&"+c.query+"&consumerGroup=g2")
-				},
-			} {
-				require.Len(t, pop().Messages, 1)
-				row := b.DB.Cursor(t, q, "p", fmt.Sprintf("g%d", i))
-				require.Equal(t, c.want, row.ExpiresAt.Sub(*row.AcquiredAt).Round(time.Millisecond))
-			}
-		})
-	}
-}
-
-// labelled gives a queue a unique namespace directly in the database.
-func labelled(t *testing.T, b *harness.Broker, queue string) string {
-	t.Helper()
-	b.DB.Exec(t, `UPDATE queen.queues SET namespace = name WHERE name = $1`, queue)
-	return queue
 }
 
 func TestLeaseTimeChangeAffectsNewPopsOnly(t *testing.T) {

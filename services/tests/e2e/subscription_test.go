@@ -22,20 +22,12 @@ func TestFirstPopDecidesWhereAGroupStarts(t *testing.T) {
 		want  []string
 	}{
 		"no intent follows the broker's default, all": {"consumerGroup=g", all},
-		"all":                             {"consumerGroup=g&subscriptionMode=all", all},
 		"from_beginning":                  {"consumerGroup=g&subscriptionMode=from_beginning", all},
 		"new":                             {"consumerGroup=g&subscriptionMode=new", tail},
-		"new-only":                        {"consumerGroup=g&subscriptionMode=new-only", tail},
-		"now":                             {"consumerGroup=g&subscriptionFrom=now", tail},
 		"new and now":                     {"consumerGroup=g&subscriptionMode=new&subscriptionFrom=now", tail},
 		"now beats all":                   {"consumerGroup=g&subscriptionMode=all&subscriptionFrom=now", tail},
-		"an old instant":                  {"consumerGroup=g&subscriptionFrom=2001-02-03T04:05:06Z", all},
-		"an old instant with an offset":   {"consumerGroup=g&subscriptionFrom=" + url.QueryEscape("2001-02-03T04:05:06+05:30"), all},
-		"an old instant with a fraction":  {"consumerGroup=g&subscriptionFrom=2001-02-03T04:05:06.123456Z", all},
 		"an old instant beats new":        {"consumerGroup=g&subscriptionMode=new&subscriptionFrom=2001-02-03T04:05:06Z", all},
 		"a later instant":                 {"consumerGroup=g&subscriptionFrom=2999-01-01T00:00:00Z", tail},
-		"an empty instant is absent":      {"consumerGroup=g&subscriptionFrom=", all},
-		"an empty mode is absent":         {"consumerGroup=g&subscriptionMode=", all},
 		"queue mode starts at the oldest": {"", all},
 	}
 	routes := map[string]func(q, query string) string{

@@ -99,7 +99,7 @@ func TestLeaseTimeComesFromThePopThenTheQueueThenTheDefault(t *testing.T) {
 		for i, tt := range []struct {
 			queue     any
 			ask, want int
-		}{{30, 7, 7}, {30, 0, 30}, {30, -5, 30}, {0, 0, 60}, {nil, 0, 60}, {nil, 9, 9}} {
+		}{{30, 7, 7}, {1, 1000, 1000}, {30, 0, 30}, {30, -5, 30}, {0, 0, 60}, {nil, 0, 60}, {nil, 9, 9}} {
 			group := name + string(rune('a'+i))
 			b.option("q", "lease_time", tt.queue)
 			p := popArgs(group, 1)

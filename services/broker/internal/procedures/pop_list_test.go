@@ -2,12 +2,14 @@ package procedures_test
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/store"
@@ -150,24 +152,18 @@ func states(r store.PopResult) map[string]string {
 func TestListPopLocksNoMoreThanItClaims(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	for _, name := range []string{"a", "b", "c", "d"} {
-		b.start(b.lay("q", name, laid{0, 5, hour, nil}, laid{5, 5, hour, nil}), "g", -1)
-	}
-	b.registered("q", "g")
-	session, err := b.db.Session(t.Context())
-	require.NoError(t, err)
-	tx, err := session.Begin(t.Context())
-	require.NoError(t, err)
-	_, err = tx.Exec(t.Context(), `SELECT * FROM queen.log_pop_list_v1('q', 'g', ARRAY['a', 'b', 'c', 'd'], 15, 60, 'w', FALSE, 0, 'all', '')`)
-	require.NoError(t, err)
-	other := b.list("q", []string{"a", "b", "c", "d"}, listArgs(100, 4))
-	require.Equal(t, []span{{"c", 0, 9}, {"d", 0, 9}}, spans(other.Claimed))
-	require.Equal(t, map[string]string{"a": "locked", "b": "locked", "c": "took", "d": "took"}, states(other))
-	for _, s := range other.States {
-		require.Equal(t, s.Locked, !s.Until.IsZero(), "only a locked partition has a retry time")
-	}
-	require.NoError(t, tx.Rollback(t.Context()))
-	require.NoError(t, session.Close(t.Context()))
+	b.partitions(10, "a", "b", "c", "d")
+	b.Undone(func(ctx context.Context, tx pgx.Tx) {
+		_, err := tx.Exec(ctx, `SELECT * FROM queen.log_pop_list_v1('q', 'g', ARRAY['a', 'b', 'c', 'd'], 15, 60, 'w', FALSE, 0, 'all', '')`)
+		require.NoError(t, err)
+
+		other := b.list("q", []string{"a", "b", "c", "d"}, listArgs(100, 4))
+		require.Equal(t, []span{{"c", 0, 9}, {"d", 0, 9}}, spans(other.Claimed))
+		require.Equal(t, map[string]string{"a": "locked", "b": "locked", "c": "took", "d": "took"}, states(other))
+		for _, s := range other.States {
+			require.Equal(t, s.Locked, !s.Until.IsZero(), "only a locked partition has a retry time")
+		}
+	})
 	require.Equal(t, []span{{"a", 0, 9}}, spans(b.list("q", []string{"a", "b"}, listArgs(100, 1)).Claimed))
 }
 

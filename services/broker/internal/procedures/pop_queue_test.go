@@ -119,14 +119,15 @@ func TestDiscoveryMatchesLabelsWithinTheTenant(t *testing.T) {
 	}
 	label("q1", "ns", "t1")
 	label("q2", "ns", "t2")
-	label("q3", "other", "t1")
+	label("q3", "nsx", "t1")
 	label("q4", "ns", "t1")
 	b.Exec(`UPDATE queen.queues SET tenant_id = gen_random_uuid() WHERE name = 'q4'`)
 	for i, tt := range []struct {
 		namespace, task string
 		want            []string
 	}{
-		{"ns", "", []string{"q1", "q2"}}, {"", "t1", []string{"q1", "q3"}}, {"ns", "t1", []string{"q1"}}, {"", "", []string{"q1", "q2", "q3"}}, {"no", "", nil},
+		{"ns", "", []string{"q1", "q2"}}, {"", "t1", []string{"q1", "q3"}}, {"ns", "t1", []string{"q1"}}, {"", "", []string{"q1", "q2", "q3"}},
+		{"no", "", nil}, {"ns", "other", nil}, {"n", "", nil}, // labels match as a whole
 	} {
 		group := "g" + string(rune('a'+i))
 		var got []string

@@ -79,15 +79,10 @@ func TestFirstContactsContinueWhileAPageIsSeeded(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, listed, 2, "only partitions that have something for the group")
 
-	session, err := b.db.Session(t.Context())
-	require.NoError(t, err)
-	_, err = session.Exec(t.Context(), `BEGIN; SELECT queen.log_seed_next_v1()`)
-	require.NoError(t, err)
+	release := b.hold(`SELECT queen.log_seed_next_v1()`)
 	require.Zero(t, b.seedRest(), "a second broker leaves it to the first")
 	require.Equal(t, []span{{"last", 0, 0}}, b.wildcard("q", listArgs(5, 5)), "a pop does not wait for the page")
-	_, err = session.Exec(t.Context(), `COMMIT`)
-	require.NoError(t, err)
-	require.NoError(t, session.Close(t.Context()))
+	release()
 	require.Equal(t, []span{{"first", 0, 0}}, b.wildcard("q", listArgs(5, 5)))
 	require.Equal(t, 255, b.seedRest(), "another broker resumes after the first page")
 }

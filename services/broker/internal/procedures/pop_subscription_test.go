@@ -20,8 +20,7 @@ import (
 func TestSubscriptionDecidesWhereAGroupStarts(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	stamp := func(age time.Duration, layout string) string { return time.Now().UTC().Add(-age).Format(layout) }
-	const seconds, zoneless = "2006-01-02T15:04:05Z", "2006-01-02T15:04:05"
+	stamp := func(age time.Duration) string { return time.Now().UTC().Add(-age).Format(time.RFC3339) }
 	tests := []struct {
 		name, group, mode, from string
 		single, wild            int64
@@ -33,19 +32,12 @@ func TestSubscriptionDecidesWhereAGroupStarts(t *testing.T) {
 		{"new", "g", "new", "", 9, 9, "new"},
 		{"new-only", "g", "new-only", "", 9, 9, "new"},
 		{"from now", "g", "all", "now", 9, 9, "new"},
-		{"timestamp", "g", "all", stamp(150*time.Minute, seconds), 4, 4, "timestamp"},
-		{"timestamp beats mode", "g", "new", stamp(150*time.Minute, seconds), 4, 4, "timestamp"},
-		{"timestamp without zone is UTC", "g", "all", stamp(150*time.Minute, zoneless), 4, 4, "timestamp"},
-		{"timestamp with offset", "g", "all",
-			time.Now().Add(-150 * time.Minute).In(time.FixedZone("", -5400)).Format(time.RFC3339), 4, 4, "timestamp"},
-		{"timestamp whose plus became a blank", "g", "all",
-			time.Now().UTC().Add(-30*time.Minute).Format("2006-01-02T15:04:05") + " 02:00", 4, 4, "timestamp"},
+		{"timestamp", "g", "all", stamp(150 * time.Minute), 4, 4, "timestamp"},
+		{"timestamp beats mode", "g", "new", stamp(150 * time.Minute), 4, 4, "timestamp"},
 		{"timestamp before everything", "g", "all", "2020-01-01", 1, 1, "timestamp"},
-		{"timestamp in the future", "g", "all", stamp(-time.Hour, seconds), 9, 9, "timestamp"},
+		{"timestamp in the future", "g", "all", stamp(-time.Hour), 9, 9, "timestamp"},
 		{"unreadable with all", "g", "all", "soon", -1, 9, "new"},
 		{"unreadable with new", "g", "new", "soon", 9, 9, "new"},
-		{"impossible date", "g", "all", "2026-13-45T00:00:00Z", -1, 9, "new"},
-		{"PostgreSQL keywords are not timestamps", "g", "all", "yesterday", -1, 9, "new"},
 		{"queue mode ignores mode", store.QueueModeGroup, "new", "", -1, 1, "all"},
 		{"queue mode ignores from", store.QueueModeGroup, "all", "now", -1, 1, "all"},
 	}
@@ -93,6 +85,7 @@ func TestTimestampsOfClientsAreReadWithoutRaising(t *testing.T) {
 		{"2026-03-01 08:00:00", want}, {" 2026-03-01T08:00:00Z ", want}, {"2026-03-01T10:30:00+02:30", want},
 		{"2026-03-01T10:30:00+0230", want}, {"2026-03-01T10:00:00+02", want}, {"2026-03-01T06:00:00-02:00", want},
 		{"2026-03-01T10:00:00 02:00", want}, {"2026-03-01T08:00:00.000Z", want}, {"2026-03-01", "2026-03-01 00:00:00+00"},
+		{"2026-03-01T08:00:00", want}, {"2026-03-01T06:30:00-01:30", want}, {"yesterday", nil}, {"2026-13-45T00:00:00Z", nil},
 		{"", nil}, {"now", nil}, {"infinity", nil}, {"2026-02-30T00:00:00Z", nil}, {"2026-03-01T25:00:00Z", nil},
 		{"2026-03-01T08:00:00+99:00", nil}, {"1772352000", nil}, {"2026-03-01T08:00:00 Europe/Rome", nil}, {"01/03/2026", nil},
 	} {
