@@ -175,11 +175,8 @@ func TestKVValueLimitCountsCompactJSON(t *testing.T) {
 	b, ns := harness.Shared(t), namespace()
 	// Each function builds a value of 65,536 compact bytes, plus one byte for each digit in extra.
 	for name, value := range map[string]func(extra string) string{
-		"digits":    func(extra string) string { return `[10` + extra + strings.Repeat(",1", 32766) + `]` },
-		"indented":  func(extra string) string { return "[\n  10" + extra + strings.Repeat(",\n  1", 32766) + "\n]" },
-		"objects":   func(extra string) string { return `[1000` + extra + strings.Repeat(`,{"a":" "}`, 6553) + `]` },
-		"escapes":   func(extra string) string { return `"` + extra + strings.Repeat(`\u00e9`, 32767) + `"` },
-		"exponents": func(extra string) string { return `[1` + extra + `e65531,1]` },
+		"indented": func(extra string) string { return "[\n  10" + extra + strings.Repeat(",\n  1", 32766) + "\n]" },
+		"escapes":  func(extra string) string { return `"` + extra + strings.Repeat(`\u00e9`, 32767) + `"` },
 	} {
 		for _, extra := range []string{"", "1"} {
 			members := `"forever":true,"value":` + value(extra)

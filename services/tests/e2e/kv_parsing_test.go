@@ -87,6 +87,13 @@ func TestMistakesOnKeysAndTimersAreRejected(t *testing.T) {
 		{"DELETE", "timers/NAME/t", `{"dryRun":true}`, "dryRun"},
 		{"GET", "timers/NAME?limits=1", ``, `did you mean \"limit\"`},
 		{"POST", "system/kv-timers", `{"kv":true,"timerFire":true}`, `did you mean \"timersFire\"`},
+		{"PUT", "kv/NAME/k", `{"value":1,"forever":true,"colour":1}`, "colour"},
+		{"POST", "kv", `[{"op":"get",` + key + `,"expect":1}]`, "expect"},
+		{"POST", "kv", `{"operations":[],"colour":1}`, "colour"},
+		{"POST", "kv?colour=1", `[]`, "colour"},
+		{"POST", "resources/kv/list", `{"namespace":"NAME","colour":1}`, "colour"},
+		{"POST", "timers", `[{` + schedule + `,"txn":"new","colour":1}]`, "colour"},
+		{"POST", "transaction", `{"timers":[{` + schedule + `,"txn":"new","colour":1}]}`, "colour"},
 	} {
 		a := call(c[0], c[1], c[2])
 		require.Equal(t, http.StatusBadRequest, a.Status, "%v: %s", c, a)
@@ -96,31 +103,18 @@ func TestMistakesOnKeysAndTimersAreRejected(t *testing.T) {
 	require.Equal(t, "old", call("DELETE", "timers/NAME/t", "").Object(t)["txn"])
 }
 
-func TestUnknownNamesOnKeysAndTimersAreReported(t *testing.T) {
+func TestUnknownParametersOfReadsOfTimersAreReported(t *testing.T) {
 	t.Parallel()
 	call := keysAndTimers(t)
-	const schedule = `{"op":"schedule","queue":"NAME","timerKey":"t","delayMs":3600000,"txn":"t","payload":"e30=","colour":1}`
-	for _, c := range [][4]string{
-		{"PUT", "kv/NAME/k", `{"value":1,"forever":true,"colour":1}`, "colour"},
-		{"POST", "kv", `[{"op":"get","ns":"NAME","key":"k","expect":1}]`, "expect"},
-		{"POST", "kv", `{"operations":[],"colour":1}`, "colour"},
-		{"POST", "kv?colour=1", `[]`, "colour"},
-		{"POST", "resources/kv/list", `{"namespace":"NAME","colour":1}`, "colour"},
-		{"POST", "timers", `[` + schedule + `]`, "colour"},
-		{"POST", "transaction", `{"timers":[` + schedule + `]}`, "colour"},
-		{"GET", "timers/NAME?colour=1", ``, "colour"},
-		{"GET", "timers/NAME?prefix=t", ``, "prefix"},
-		{"GET", "timers/NAME?limit=ten", ``, "limit"},
-		{"GET", "timers/NAME/t?colour=1", ``, "colour"},
+	for path, name := range map[string]string{
+		"timers/NAME?colour=1":   "colour",
+		"timers/NAME?prefix=t":   "prefix",
+		"timers/NAME?limit=ten":  "limit",
+		"timers/NAME/t?colour=1": "colour",
 	} {
-		a := call(c[0], c[1], c[2])
-		if c[0] == "GET" {
-			require.Equal(t, http.StatusOK, a.Status, "%v: %s", c, a)
-			require.Contains(t, a.Header.Get("Queen-Warning"), `"`+c[3]+`"`, c)
-		} else {
-			require.Equal(t, http.StatusBadRequest, a.Status, "%v: %s", c, a)
-			require.Contains(t, string(a.Body), c[3], c)
-		}
+		a := call("GET", path, "")
+		require.Equal(t, http.StatusOK, a.Status, "%s: %s", path, a)
+		require.Contains(t, a.Header.Get("Queen-Warning"), `"`+name+`"`, path)
 	}
 }
 

@@ -1,7 +1,6 @@
 package procedures_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -9,13 +8,11 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
-	"github.com/queenmq/queen/services/internal/testing/sqltest"
 )
 
 // apply is like kv but returns errors, for use in goroutines.
@@ -128,25 +125,16 @@ func TestKVCallsInOppositeOrdersDoNotDeadlock(t *testing.T) {
 // returns the operation's result.
 func (b *bench) behind(change, op string) element {
 	b.t.Helper()
-	result := make(chan element, 1)
+	var results []element
 	var group errgroup.Group
-	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, change); err != nil {
-				return err
-			}
-			group.Go(func() error {
-				all, err := b.apply(op)
-				if err == nil {
-					result <- all[0]
-				}
-				return err
-			})
-			return sqltest.WaitUntilBlocked(ctx, tx, 1)
+	b.WhileRunning(change, func() {
+		group.Go(func() (err error) {
+			results, err = b.apply(op)
+			return err
 		})
-	}))
+	})
 	require.NoError(b.t, group.Wait())
-	return <-result
+	return results[0]
 }
 
 // A write that waited for a lock is checked against the committed change, and a rejection reports
@@ -161,6 +149,7 @@ func TestKVRejectedWriteReportsWinningVersion(t *testing.T) {
 		expire   = `UPDATE queen.kv SET expires_at = now() - INTERVAL '1 hour' WHERE key = 'k'`
 		create   = `INSERT INTO queen.kv (namespace, key, value, version) VALUES ('n', 'k', '"new"', 500)`
 		restored = `UPDATE queen.kv SET value = '7', version = 1 WHERE key = 'k'`
+		rejected = `SELECT queen.kv_apply_v1('[{"op":"putIfAbsent","ns":"n","key":"k","value":2,"forever":true}]', '00000000-0000-0000-0000-000000000001')`
 	)
 	putIf := func(condition string) string { return put("k", `"value":2,"forever":true,"_if":`+condition) }
 	cases := []struct {
@@ -175,6 +164,7 @@ func TestKVRejectedWriteReportsWinningVersion(t *testing.T) {
 		{"absent, created", create, `{"op":"putIfAbsent","ns":"n","key":"k","value":2,"forever":true}`, false, element{"applied": false, "reason": "exists", "version": 500., "value": "new"}},
 		{"absent, removed", remove, `{"op":"putIfAbsent","ns":"n","key":"k","value":2,"forever":true}`, true, element{"applied": true, "value": 2.}},
 		{"absent, expired", expire, `{"op":"putIfAbsent","ns":"n","key":"k","value":2,"forever":true}`, true, element{"applied": true, "value": 2.}},
+		{"a rejected creation keeps the row locked", rejected, put("k", `"value":3,"forever":true`), true, element{"applied": true}},
 		{"a counter, rewritten as a text", rewrite, incr("k", `"delta":1`), true, element{"applied": false, "reason": "type", "version": 500., "value": 0.}},
 		{"a counter, rewritten", number, incr("k", `"delta":1`), true, element{"applied": true, "value": 51.}},
 		{"a counter, rewritten beyond the bound", number, incr("k", `"delta":1,"max":50`), true, element{"applied": false, "reason": "limit", "version": 500., "value": 50.}},
@@ -202,17 +192,6 @@ func TestKVRejectedWriteReportsWinningVersion(t *testing.T) {
 			require.Equal(t, want, got[name], "%s: %s", c.name, name)
 		}
 	}
-}
-
-// A write that is rejected because a live row exists keeps that row locked until its transaction
-// ends.
-func TestKVRejectedCreateKeepsRowLocked(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.kv(put("k", `"value":1,"forever":true`))
-	got := b.behind(`SELECT queen.kv_apply_v1('[{"op":"putIfAbsent","ns":"n","key":"k","value":2,"forever":true}]', '00000000-0000-0000-0000-000000000001')`,
-		put("k", `"value":3,"forever":true`))
-	require.Equal(t, true, got["applied"])
 }
 
 // Writes that share a call keep their conditions and the limit on a value.

@@ -134,25 +134,17 @@ func TestKVSharedStatementLocksInKeyOrder(t *testing.T) {
 	b := setup(t)
 	b.kv(put("a", `"value":1,"forever":true`), put("m", `"value":1,"forever":true`), put("z", `"value":1,"forever":true`))
 	var group errgroup.Group
-	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, `SELECT FROM queen.kv WHERE key = 'm' FOR UPDATE`); err != nil {
-				return err
-			}
-			group.Go(func() error {
-				_, err := b.apply(incr("z", `"delta":1`), incr("m", `"delta":1`), incr("a", `"delta":1`), incr("b", `"delta":1`))
-				return err
-			})
-			if err := sqltest.WaitUntilBlocked(ctx, tx, 1); err != nil {
-				return err
-			}
-			_, err := b.Query(`SELECT 'free' FROM queen.kv WHERE key = 'z' FOR UPDATE NOWAIT`)
-			require.NoError(t, err, "it waits for m and does not hold z")
-			_, err = b.Query(`SELECT 'free' FROM queen.kv WHERE key = 'a' FOR UPDATE NOWAIT`)
-			require.Equal(t, "55P03", sqltest.SQLState(t, err))
-			return nil
+	b.InTx(func(ctx context.Context, tx pgx.Tx) {
+		_, err := tx.Exec(ctx, `SELECT FROM queen.kv WHERE key = 'm' FOR UPDATE`)
+		require.NoError(t, err)
+		group.Go(func() error {
+			_, err := b.apply(incr("z", `"delta":1`), incr("m", `"delta":1`), incr("a", `"delta":1`), incr("b", `"delta":1`))
+			return err
 		})
-	}))
+		require.NoError(t, sqltest.WaitUntilBlocked(ctx, tx, 1))
+		require.NoError(t, b.Try(`SELECT FROM queen.kv WHERE key = 'z' FOR UPDATE NOWAIT`), "it waits for m and does not hold z")
+		require.Equal(t, "55P03", sqltest.SQLState(t, b.Try(`SELECT FROM queen.kv WHERE key = 'a' FOR UPDATE NOWAIT`)))
+	})
 	require.NoError(t, group.Wait())
 }
 
@@ -162,17 +154,11 @@ func TestKVTogetherGivesUpOnLockedKey(t *testing.T) {
 	b := setup(t)
 	b.kv(put("m", `"value":1,"forever":true`))
 	ops := list([]string{incr("a", `"delta":1`), incr("m", `"delta":1`)})
-	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, `SELECT FROM queen.kv WHERE key = 'm' FOR UPDATE`); err != nil {
-				return err
-			}
-			_, err := b.store.KVTogether(ctx, store.DefaultTenant(), ops)
-			require.Equal(t, "55P03", sqltest.SQLState(t, err))
-			require.False(t, sqlcall.Ambiguous(err))
-			return nil
-		})
-	}))
+	b.Inside(`SELECT FROM queen.kv WHERE key = 'm' FOR UPDATE`, func() {
+		_, err := b.store.KVTogether(t.Context(), store.DefaultTenant(), ops)
+		require.Equal(t, "55P03", sqltest.SQLState(t, err))
+		require.False(t, sqlcall.Ambiguous(err))
+	})
 	require.Equal(t, []any{false, 1.}, []any{b.kv(getOp("a"))[0]["found"], b.kv(getOp("m"))[0]["value"]})
 	_, err := b.store.KVTogether(t.Context(), store.DefaultTenant(), ops)
 	require.NoError(t, err)
@@ -194,10 +180,4 @@ func TestKVRequiredWriteInSharedStatement(t *testing.T) {
 		require.Equal(t, 1, lost.Index)
 		require.Equal(t, before, b.kvDump())
 	}
-	_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{incr("a", `"delta":1e65535`), incr("c", `"delta":1e65535`)}))
-	require.NoError(t, err)
-	_, err = b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{incr("a", `"delta":0.5`), incr("c", `"delta":0.5`)}))
-	var rejected *store.KVRequestError
-	require.ErrorAs(t, err, &rejected)
-	require.Equal(t, "kv_value_too_large", rejected.Reason)
 }

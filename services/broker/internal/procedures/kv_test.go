@@ -368,18 +368,25 @@ func TestKVReadBudget(t *testing.T) {
 	require.False(t, slices.ContainsFunc(gets, func(e element) bool { return e["found"] != true }))
 }
 
+// The limit holds for a single counter, and for counters that share a statement.
 func TestKVNumbersStayWithinTheSizeOfAValue(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	out, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{incr("k", `"delta":1e65535`)}))
-	require.NoError(t, err)
-	require.Contains(t, string(out[len(out)-100:]), `"applied": true`)
-	before := b.Count(`SELECT version FROM queen.kv`)
-	_, err = b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{incr("k", `"delta":0.5`)}))
-	var rejected *store.KVRequestError
-	require.ErrorAs(t, err, &rejected)
-	require.Equal(t, "kv_value_too_large", rejected.Reason)
-	require.Equal(t, before, b.Count(`SELECT version FROM queen.kv`))
+	for _, counters := range []int{1, 2} {
+		add := func(delta string) (json.RawMessage, error) {
+			ops := repeated(counters, func(i int) string { return incr(fmt.Sprint(counters, i), `"delta":`+delta) })
+			return b.store.KVApply(t.Context(), store.DefaultTenant(), list(ops))
+		}
+		out, err := add("1e65535")
+		require.NoError(t, err)
+		require.Equal(t, counters, strings.Count(string(out), `"applied": true`))
+		before := b.kvDump()
+		_, err = add("0.5")
+		var rejected *store.KVRequestError
+		require.ErrorAs(t, err, &rejected)
+		require.Equal(t, "kv_value_too_large", rejected.Reason)
+		require.Equal(t, before, b.kvDump())
+	}
 }
 
 // A required write that is not applied rolls back the whole call.

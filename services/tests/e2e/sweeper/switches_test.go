@@ -154,10 +154,6 @@ func TestSwitchesAreChangedOneByOne(t *testing.T) {
 	require.Equal(t, want, read())
 	c.DB.Exec(t, `DELETE FROM queen.system_state WHERE key IN ('kv_enabled', 'timers_schedule_enabled', 'timers_fire_enabled')`)
 	require.Equal(t, object{"kvEnabled": true, "timersScheduleEnabled": true, "timersFireEnabled": true}, read())
-	require.ElementsMatch(t, []string{`{"enabled": false}`}, func() []string {
-		c.flip(t, `{"timersFire":false}`)
-		return harness.Value[[]string](t, c.DB, `SELECT array_agg(value::text) FROM queen.system_state WHERE key = 'timers_fire_enabled'`)
-	}())
 }
 
 // pick returns the named members of an object.

@@ -248,7 +248,7 @@ func TestSlowStatementIsATimeout(t *testing.T) {
 func TestExhaustedPoolIsARejection(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.NewConfig(t)
-	cfg.PoolSize, cfg.AcquireTimeout = 2, 200*time.Millisecond
+	cfg.PoolSize, cfg.AcquireTimeout = 2, 2*time.Second // it also limits the calls that find a free connection
 	db := open(t, cfg)
 	s := newService(t, config.KV{}, kv.Database{DB: db}, noQuotas{})
 	require.Empty(t, apply(t, s, aPut))
