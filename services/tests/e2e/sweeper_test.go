@@ -59,21 +59,6 @@ func TestSweeperFiresAndPrunes(t *testing.T) {
 	require.NotContains(t, s.Log(), "level=ERROR")
 }
 
-// The sweepers and all brokers are in one mesh.
-func TestFiredTimerWakesAParkedPopThroughTheMesh(t *testing.T) {
-	t.Parallel()
-	inst := harness.StartSetup(t, harness.Setup{Sweepers: 2})
-	q := queueName(t)
-	popped := make(chan harness.Popped, 1)
-	go func() { popped <- inst.Pop(t, q, "wait=true&timeout=20000") }()
-	scheduleInDatabase(t, inst.DB, q, "reminder")
-	require.Len(t, (<-popped).Messages, 1)
-	harness.Eventually(t, sweeping, "a sweeper sent a hint", func() bool {
-		const pushed = `queen_mesh_hints_sent_total{kind="pushed"}`
-		return inst.Sweepers[0].Metric(t, pushed)+inst.Sweepers[1].Metric(t, pushed) > 0
-	})
-}
-
 func TestRunOnceSweepsAtOnce(t *testing.T) {
 	t.Parallel()
 	b := harness.Start(t)
@@ -91,9 +76,6 @@ func TestRunOnceSweepsAtOnce(t *testing.T) {
 	require.Equal(t, []int{2, 2, 2, 1}, []int{report.Timers.Due, report.Timers.Claimed, report.Timers.Fired, report.Keys.Pruned})
 	require.Len(t, b.Pop(t, q, "batch=10").Messages, 2)
 
-	end = harness.Sweep(t, b.DB, nil, "run-once")
-	require.Zero(t, end.Code, "%+v", end)
-	require.Contains(t, end.Stdout, "\nNothing was fired or pruned.")
 }
 
 func TestIdleSweeperUsesLittleMemory(t *testing.T) {

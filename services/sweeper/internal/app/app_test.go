@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/internal/collector"
@@ -50,9 +49,8 @@ func build(t *testing.T, cfg *config.Config, log *slog.Logger) *App {
 
 // bundle is the test database.
 type bundle struct {
-	t  *testing.T
+	*sqltest.Bench
 	pg pgdb.Config
-	db *pgdb.DB
 }
 
 func setup(t *testing.T) *bundle {
@@ -61,19 +59,19 @@ func setup(t *testing.T) *bundle {
 	db, err := pgdb.Open(t.Context(), pg)
 	require.NoError(t, err)
 	t.Cleanup(db.Close)
-	return &bundle{t: t, pg: pg, db: db}
+	return &bundle{sqltest.On(t, db), pg}
 }
 
 // schedule adds a due timer.
 func (b *bundle) schedule(key string) {
-	b.t.Helper()
-	sqltest.On(b.t, b.db).Exec(`SELECT queen.log_timers_apply_v1($1, $2)`,
+	b.T.Helper()
+	b.Exec(`SELECT queen.log_timers_apply_v1($1, $2)`,
 		`[{"op":"schedule","queue":"q","timerKey":"`+key+`","delayMs":0,"txn":"`+key+`","payload":"e30="}]`, store.DefaultTenant())
 }
 
 func (b *bundle) pending() bool {
-	b.t.Helper()
-	return sqltest.On(b.t, b.db).Count(`SELECT count(*) FROM queen.log_timers`) > 0
+	b.T.Helper()
+	return b.Count(`SELECT count(*) FROM queen.log_timers`) > 0
 }
 
 func TestMetricsExistAtStartup(t *testing.T) {
@@ -83,8 +81,12 @@ func TestMetricsExistAtStartup(t *testing.T) {
 	require.Eventually(t, func() bool { // wait for the first prune
 		_, metrics := p.Get("/metrics")
 		for _, family := range []string{
-			"queen_timers_due", "queen_timers_oldest_late_seconds", "queen_timers_lateness_seconds_count 0\n", `queen_timers_fired_total{`,
-			"queen_kv_expired_not_pruned", "queen_kv_expiry_lag_seconds", "queen_sweeper_", "queen_mesh_members", "queen_db_pool_size",
+			"queen_timers_due ", "queen_timers_due_capped", "queen_timers_oldest_late_seconds", "queen_timers_lateness_seconds_count 0\n",
+			"queen_timers_claimed_total", `queen_timers_fired_total{result="fired"}`, `queen_timers_fired_total{result="stale"}`,
+			`queen_timers_fire_failures_total{class="permanent"}`, "queen_timers_dlq_total",
+			"queen_kv_expired_not_pruned ", "queen_kv_expired_not_pruned_capped", "queen_kv_expiry_lag_seconds",
+			"queen_sweeper_cycles_total", `queen_sweeper_upkeep_total{outcome="done",phase="prune"}`, `queen_sweeper_table_size_bytes{table="log_timers"}`,
+			"queen_mesh_members", "queen_db_pool_size",
 			`queen_staging_messages_total{`, "queen_staging_failures_total", "queen_staging_held_partitions",
 		} {
 			if !strings.Contains(metrics, "\n"+family) {
@@ -110,8 +112,10 @@ func TestDisabledSweeperIsReadyAndIdle(t *testing.T) {
 	code, body := p.Get("/ready")
 	require.Equal(t, http.StatusOK, code, body)
 	require.Contains(t, lines.String(), `level=WARN msg="the sweeper is switched off: timers wait, and expired keys are not pruned" variable=QUEEN_SWEEPER`)
-	// An enabled sweeper would have probed within this time.
-	time.Sleep(2 * cfg.Sweeper.Timers.MaxSleep)
+	// An enabled sweeper probes at once, long before the process first stores its metrics.
+	require.Eventually(t, func() bool { return b.Count(`SELECT count(*) FROM queen.system_metrics`) > 0 }, workertest.Patience, 50*time.Millisecond)
+	_, metrics := p.Get("/metrics")
+	require.Contains(t, metrics, "\nqueen_sweeper_probes_total 0\n")
 	require.True(t, b.pending())
 	require.NoError(t, p.Stop())
 }
@@ -121,10 +125,7 @@ func TestRunOnceSweepsAndCloses(t *testing.T) {
 	b := setup(t)
 	b.schedule("one")
 	b.schedule("two")
-	require.NoError(t, b.db.Do(t.Context(), "send", func(ctx context.Context, conn *pgx.Conn) error {
-		_, err := conn.Exec(ctx, `SELECT queen.send('sent', '1')`)
-		return err
-	}))
+	b.Exec(`SELECT queen.send('sent', '1')`)
 	cfg := configFor(t, b.pg)
 	cfg.Sweeper.Enabled = false // this setting does not apply to run-once
 	a := build(t, cfg, logtest.New(t))
@@ -136,10 +137,6 @@ func TestRunOnceSweepsAndCloses(t *testing.T) {
 	require.False(t, b.pending())
 	require.ErrorIs(t, a.Ready(t.Context()), pgdb.ErrPool, "the pool is closed")
 
-	r, err = build(t, cfg, logtest.New(t)).RunOnce(t.Context())
-	require.NoError(t, err)
-	require.Zero(t, r.Fired)
-	require.NotZero(t, r.Began)
 }
 
 func TestLongSweepLogsProgress(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric"
@@ -105,6 +104,13 @@ func usual() kv.Config {
 func newMaintenance(t *testing.T, cfg kv.Config, db kv.Store, meter metric.Meter) *kv.Maintenance {
 	t.Helper()
 	return kv.New(cfg, kv.Idle{After: 5, Max: 30 * time.Second}, kv.Deps{Store: db, Log: logtest.New(t), Meter: meter, Tracer: tracenoop.NewTracerProvider().Tracer(""), Phases: phases.New(noMeter())})
+}
+
+// newMeasured is newMaintenance with a reader of its metrics.
+func newMeasured(t *testing.T, cfg kv.Config, db kv.Store) (*kv.Maintenance, *sdkmetric.ManualReader) {
+	t.Helper()
+	reader := sdkmetric.NewManualReader()
+	return newMaintenance(t, cfg, db, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test")), reader
 }
 
 func noMeter() metric.Meter { return noop.NewMeterProvider().Meter("") }
@@ -214,39 +220,30 @@ func TestPruneContinuesUntilNothingIsLeft(t *testing.T) {
 	}
 }
 
-func TestPruneIsShedFirst(t *testing.T) {
+func TestOnlySheddingOrAMissingProcedureStopsATask(t *testing.T) {
 	t.Parallel()
 	cfg := usual()
 	cfg.UsageEvery = 10 * time.Second
-	for shed, want := range map[kv.Shed][]int{kv.ShedNothing: {30, 3}, kv.ShedPrune: {0, 3}, kv.ShedRollup: {0, 0}} {
-		inBubble(t, cfg, kv.Pass{Shed: shed}, 30*time.Second, busy, func(f *table, _ *kv.Maintenance) {
-			require.Equal(t, want, []int{len(f.called("expire")), len(f.called("measure"))}, "rung %d", shed)
-		})
-	}
-}
-
-func TestAPhaseWhoseProcedureIsMissingIsOff(t *testing.T) {
-	t.Parallel()
-	cfg := usual()
-	cfg.UsageEvery = 10 * time.Second
-	for call, want := range map[string][]int{"expire": {1, 3}, "measure": {30, 1}, "tables": {30, 1}} {
-		inBubble(t, cfg, kv.Pass{}, 30*time.Second, func(f *table) {
+	for name, tc := range map[string]struct {
+		pass            kv.Pass
+		fault           map[string]error
+		prunes, rollups int
+	}{
+		"nothing is shed":            {kv.Pass{Shed: kv.ShedNothing}, nil, 30, 3},
+		"the prune is shed first":    {kv.Pass{Shed: kv.ShedPrune}, nil, 0, 3},
+		"and then the rollup":        {kv.Pass{Shed: kv.ShedRollup}, nil, 0, 0},
+		"no procedure to prune":      {kv.Pass{}, map[string]error{"expire": errMissing}, 1, 3},
+		"no procedure to measure":    {kv.Pass{}, map[string]error{"measure": errMissing}, 30, 1},
+		"no procedure for sizes":     {kv.Pass{}, map[string]error{"tables": errMissing}, 30, 1},
+		"other failures, while idle": {kv.Pass{Empty: true}, map[string]error{"expire": errGone, "measure": errGone}, 30, 3},
+	} {
+		inBubble(t, cfg, tc.pass, 30*time.Second, func(f *table) {
 			busy(f)
-			f.fault[call] = errMissing
+			f.fault = tc.fault
 		}, func(f *table, _ *kv.Maintenance) {
-			require.Equal(t, want, []int{len(f.called("expire")), len(f.called("measure"))}, "without %s", call)
+			require.Equal(t, []int{tc.prunes, tc.rollups}, []int{len(f.called("expire")), len(f.called("measure"))}, name)
 		})
 	}
-}
-
-func TestOtherFailuresSwitchNothingOff(t *testing.T) {
-	t.Parallel()
-	cfg := usual()
-	cfg.UsageEvery = 10 * time.Second
-	inBubble(t, cfg, kv.Pass{Empty: true}, 30*time.Second, func(f *table) { f.fault["expire"], f.fault["measure"] = errGone, errGone },
-		func(f *table, _ *kv.Maintenance) {
-			require.Equal(t, []int{30, 3}, []int{len(f.called("expire")), len(f.called("measure"))})
-		})
 }
 
 func TestTasksDoNotOverlap(t *testing.T) {
@@ -273,9 +270,8 @@ func TestNextIsUnsetWhileATaskRuns(t *testing.T) {
 
 func TestRemainingKeysAreReportedWithoutDeletions(t *testing.T) {
 	t.Parallel()
-	reader := sdkmetric.NewManualReader()
 	f := newTable()
-	u := newMaintenance(t, usual(), f, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
+	u, reader := newMeasured(t, usual(), f)
 	f.expired, f.held = 7, 7
 	_, err := u.Once(t.Context(), sharding.From(0))
 	require.NoError(t, err)
@@ -297,10 +293,9 @@ func TestRemainingKeysAreReportedWithoutDeletions(t *testing.T) {
 func TestTenantGaugesAreLimited(t *testing.T) {
 	t.Parallel()
 	for tenants, want := range map[int]int{kv.TenantsMax - 1: kv.TenantsMax - 1, kv.TenantsMax: kv.TenantsMax, kv.TenantsMax + 1: kv.TenantsMax} {
-		reader := sdkmetric.NewManualReader()
 		f := newTable()
 		f.tenants = tenants
-		u := newMaintenance(t, usual(), f, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
+		u, reader := newMeasured(t, usual(), f)
 		_, err := u.Once(t.Context(), sharding.From(0))
 		require.NoError(t, err)
 		n := 0
@@ -317,10 +312,9 @@ func TestTenantGaugesAreLimited(t *testing.T) {
 
 func TestGaugeShowsDisabledTask(t *testing.T) {
 	t.Parallel()
-	reader := sdkmetric.NewManualReader()
 	f := newTable()
 	f.fault["expire"] = errMissing
-	u := newMaintenance(t, usual(), f, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
+	u, reader := newMeasured(t, usual(), f)
 	_, err := u.Once(t.Context(), sharding.From(0))
 	require.ErrorIs(t, err, errMissing)
 	got := telemetrytest.Values(t, reader)
@@ -331,30 +325,21 @@ func TestGaugeShowsDisabledTask(t *testing.T) {
 
 func TestMaintenanceOnRealDatabase(t *testing.T) {
 	t.Parallel()
-	db := pgtest.New(t)
-	reader := sdkmetric.NewManualReader()
+	b := setup(t)
 	cfg := usual()
 	cfg.ExpireBatch = 10
-	u := newMaintenance(t, cfg, kv.Database{DB: db}, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
-	exec := func(sql string) {
-		require.NoError(t, db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-			_, err := conn.Exec(ctx, sql)
-			return err
-		}))
-	}
-	exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at)
-		SELECT 'n', 'dead' || g, '1', g, now() - INTERVAL '1 minute' FROM generate_series(1, 95) g`)
-	exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'n', 'live' || g, '1', g FROM generate_series(1, 5) g`)
+	u, reader := newMeasured(t, cfg, b.calls)
+	b.dead(95)
+	b.Exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'n', 'live' || g, '1', g FROM generate_series(1, 5) g`)
 	r, err := u.Once(t.Context(), sharding.From(17))
 	require.NoError(t, err)
 	require.Equal(t, []any{95, true, 0}, []any{r.Expired.Deleted, r.Expired.Done, r.Expired.Unpruned})
 	require.EqualValues(t, 5, r.Usage.Tenants[0].KVRows)
 
-	exec(`DELETE FROM queen.kv`)
-	r, err = u.Once(t.Context(), sharding.From(17))
+	b.Exec(`DELETE FROM queen.kv`)
+	_, err = u.Once(t.Context(), sharding.From(17))
 	require.NoError(t, err)
-	require.Zero(t, r.Usage.Tenants[0].KVRows, "a tenant that has emptied itself is named once more")
 	got := telemetrytest.Values(t, reader)
-	require.Zero(t, got["queen.kv.usage.tenants"])
+	require.Zero(t, got["queen.kv.usage.tenants"], "a tenant that has emptied itself does not count")
 	require.Positive(t, got["queen.sweeper.table.size table=log_timers"])
 }

@@ -58,7 +58,6 @@ func TestKVPrune(t *testing.T) {
 	require.Equal(t, []any{88, true}, []any{capped.Unpruned, capped.Capped}, "counted up to eight budgets")
 	below := b.prune(11)
 	require.Equal(t, []any{78, false}, []any{below.Unpruned, below.Capped})
-	b.dead(0)
 	b.Exec(`DELETE FROM queen.kv`)
 	b.dead(1100)
 	require.Equal(t, 1000, b.prune(0).Deleted, "the usual budget")

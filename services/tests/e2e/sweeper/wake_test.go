@@ -35,6 +35,9 @@ func TestScheduleWakesASleepingSweeper(t *testing.T) {
 		require.Equal(t, true, a.Object(t)["success"], a)
 		require.Len(t, (<-popped).Messages, 1)
 	}
+	harness.Eventually(t, timeout, "the sweeper sent a hint", func() bool {
+		return inst.Sweepers[0].Metric(t, `queen_mesh_hints_sent_total{kind="pushed"}`) > 0
+	})
 }
 
 // park starts a long poll in the background.
@@ -109,24 +112,10 @@ func TestSweepersShareABacklog(t *testing.T) {
 	}
 }
 
-// The timer and key metrics are exported from startup, before any activity.
-func TestMetricsAreThereWhenIdle(t *testing.T) {
+func TestMetricsOfLatenessAndRejectedReads(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	s := harness.StartSweeper(t, c.DB)
-	harness.Eventually(t, timeout, "a prune has run", func() bool {
-		return metricOf(t, s, `queen_sweeper_upkeep_total{outcome="done",phase="prune"}`) > 0
-	})
-	text := string(s.Get(t, "/metrics/prometheus").Body)
-	for _, name := range []string{
-		"queen_timers_lateness_seconds_count", "queen_timers_due_capped", "queen_kv_expired_not_pruned_capped",
-		"queen_kv_expired_not_pruned", "queen_kv_expiry_lag_seconds", "queen_timers_due", "queen_timers_oldest_late_seconds",
-		"queen_timers_claimed_total", `queen_timers_fired_total{result="fired"}`, `queen_timers_fired_total{result="stale"}`,
-		`queen_timers_fire_failures_total{class="permanent"}`, "queen_timers_dlq_total",
-		"queen_sweeper_cycles_total", `queen_sweeper_table_size_bytes{table="log_timers"}`,
-	} {
-		require.Contains(t, text, name)
-	}
 	c.promise(t, schedule(c.queue, "k", "part", -1500))
 	c.requireOnce(t)
 	harness.Eventually(t, timeout, "the lag of a fire is noted", func() bool {
