@@ -183,35 +183,35 @@ DECLARE
     v_hash     BYTEA := decode(p_ack ->> 'hashB64', 'base64');
     v_offset   BIGINT := p_ack ->> 'offset';
     v_digest   BYTEA := decode(p_ack ->> 'digestsB64', 'base64');
-    v_upto     BIGINT := 9223372036854775807; -- log_ack_at_v1 lowers it to the end of the batch
+    v_upto     BIGINT;
     v_from     BIGINT;
     v_first    BIGINT;
     v_last     BIGINT;
     v_named    BIGINT[] := '{}';
     v_repeated BOOLEAN;
-    v_implicit JSONB;
     v_result   JSONB;
 BEGIN
-    IF COALESCE(p_worker, '') = '' THEN
-        PERFORM queen.streams_reject_v1('ack_rejected', 'invalid or expired lease', 'lease_lost');
-    END IF;
     IF p_wait_ms > 0 THEN
         PERFORM set_config('lock_timeout', p_wait_ms::TEXT, TRUE);
     END IF;
-    IF v_ok THEN
-        -- An ack that ends the lease usually is for its whole batch, and then needs no search.
-        SELECT * INTO c FROM queen.log_consumers AS l
-        WHERE l.partition_id = p_pid AND l.consumer_group = p_group
-          AND (v_keep OR (l.committed < l.attempt_offset) IS NOT TRUE OR l.committed + v_count <> l.batch_end OR v_offset <> l.batch_end)
-        FOR UPDATE;
-        v_from := greatest(c.committed, CASE WHEN c.conflated THEN c.batch_end ELSE c.attempt_offset END - 1);
-        -- attempt_offset is NULL once the whole batch is acknowledged.
-        v_first := greatest(COALESCE(CASE WHEN c.conflated THEN c.batch_end ELSE c.attempt_offset END, c.committed), 0);
-        v_last := COALESCE(c.batch_end, c.committed);
-        IF c.worker_id = p_worker AND v_hash IS NOT NULL THEN
+    SELECT * INTO c FROM queen.log_consumers AS l
+    WHERE l.partition_id = p_pid AND l.consumer_group = p_group AND l.worker_id = NULLIF(p_worker, '')
+    FOR UPDATE;
+    IF NOT FOUND THEN
+        PERFORM queen.streams_reject_v1('ack_rejected', 'invalid or expired lease', 'lease_lost');
+    END IF;
+    v_from := greatest(c.committed, CASE WHEN c.conflated THEN c.batch_end ELSE c.attempt_offset END - 1);
+    -- attempt_offset is NULL once the whole batch is acknowledged.
+    v_first := greatest(COALESCE(CASE WHEN c.conflated THEN c.batch_end ELSE c.attempt_offset END, c.committed), 0);
+    v_last := COALESCE(c.batch_end, c.committed);
+    v_upto := v_last;
+
+    -- An ack that ends the lease usually is for its whole batch, and then needs no search.
+    IF v_ok AND (v_keep OR (c.committed < c.attempt_offset) IS NOT TRUE OR c.committed + v_count <> v_last OR v_offset <> v_last) THEN
+        IF v_hash IS NOT NULL THEN
             v_named := queen.streams_find_v1(p_pid, v_first, v_last, v_hash, p_ack -> 'old');
         END IF;
-        IF c.worker_id = p_worker AND v_offset IS NOT NULL THEN
+        IF v_offset IS NOT NULL THEN
             IF v_offset > v_last THEN
                 PERFORM queen.streams_reject_v1('ack_rejected', format('invalid offset: %s is not in the leased batch', v_offset), 'invalid_offset');
             ELSIF v_from < ANY (v_named) AND v_offset <> ALL (v_named) THEN
@@ -219,7 +219,7 @@ BEGIN
             END IF;
             v_named := ARRAY[v_offset];
         END IF;
-        IF p_release AND c.worker_id = p_worker AND v_hash IS NOT NULL AND v_named = '{}' AND v_from + v_count < v_last
+        IF p_release AND v_hash IS NOT NULL AND v_named = '{}' AND v_from + v_count < v_last
            AND v_first >= (SELECT p.log_start FROM queen.log_partitions AS p WHERE p.id = p_pid) THEN
             PERFORM queen.streams_reject_v1('ack_rejected', 'unknown message: the leased batch has none with this transactionId', 'unknown_message');
         END IF;
@@ -229,14 +229,14 @@ BEGIN
         END IF;
     END IF;
     IF v_keep THEN
-        v_upto := COALESCE(least(v_from + v_count, c.batch_end), -1);
+        v_upto := least(v_from + v_count, v_last);
         IF v_named <> '{}' AND NOT (v_count > 0 AND v_from + v_count = ANY (v_named)) THEN
             SELECT min(n) INTO v_upto FROM unnest(v_named) AS n WHERE n > v_from;
             v_repeated := v_repeated OR v_from = ANY (v_named);
         END IF;
-        v_repeated := v_repeated OR c.worker_id = p_worker AND v_count > 0 AND v_from >= c.batch_end;
+        v_repeated := v_repeated OR v_count > 0 AND v_from >= v_last;
         v_count := greatest(v_upto - v_from, 0);
-        IF c.worker_id = p_worker AND v_digest IS NOT NULL AND cardinality(v_named) <> 1 THEN
+        IF v_digest IS NOT NULL AND cardinality(v_named) <> 1 THEN
             IF v_repeated IS NOT TRUE AND queen.log_digest_seen_v1(c, v_digest) THEN
                 PERFORM queen.streams_reject_v1('ack_rejected',
                     'already committed: an earlier cycle was equal to this one; if this one is for the next messages, add the offset of the last one',
@@ -249,18 +249,15 @@ BEGIN
         PERFORM queen.streams_reject_v1('ack_rejected', 'already committed: an earlier cycle acknowledged this message', 'already_committed');
     END IF;
 
-    IF c.worker_id = p_worker AND least(v_upto, v_last) - v_from > greatest((p_ack ->> 'count')::INT, 1) THEN
-        v_implicit := queen.log_implicit_acks_after_v1(
-            c.implicit_acks, int8range(v_from + 1, NULL), int8multirange(int8range(v_from + 1, least(v_upto, v_last))), p_worker);
-    END IF;
-
-    v_result := queen.log_ack_at_v1(p_pid, p_group, p_worker, v_upto, v_ok, v_count, FALSE, v_keep, v_implicit);
+    v_count := CASE WHEN v_ok THEN greatest(v_count, 0) ELSE 0 END;
+    v_result := queen.log_ack_decide_v3(c, p_worker, CASE WHEN v_ok AND v_upto > c.committed THEN ARRAY[v_upto] END,
+        p_count => CASE WHEN v_upto - v_from <= greatest((p_ack ->> 'count')::INT, 1) THEN v_count END, p_keep_lease => v_keep);
     IF v_result ->> 'code' = 'consumer_not_found' THEN
         PERFORM queen.streams_reject_v1('ack_rejected', 'invalid or expired lease', 'lease_lost');
     ELSIF v_result ? 'error' THEN
         PERFORM queen.streams_reject_v1('ack_rejected', v_result ->> 'error', v_result ->> 'code');
     END IF;
-    RETURN jsonb_build_object('success', TRUE, 'count', v_result -> 'acked', 'lease_released', NOT v_keep, 'dlq', FALSE)
+    RETURN jsonb_build_object('success', TRUE, 'count', v_count, 'lease_released', NOT v_keep, 'dlq', FALSE)
         || CASE WHEN p_release AND v_upto < v_last THEN '{"partial": true}' ELSE '{}' END::JSONB;
 END
 $$;

@@ -305,6 +305,8 @@ CREATE TEMP TABLE log_staged ();
 CREATE DOMAIN pg_temp.text AS pg_catalog.text CHECK (mine.trap());
 CREATE DOMAIN pg_temp.uuid AS pg_catalog.uuid CHECK (mine.trap());
 CREATE DOMAIN pg_temp.jsonb AS pg_catalog.jsonb CHECK (mine.trap());
+CREATE DOMAIN pg_temp.int8multirange AS pg_catalog.int8multirange CHECK (mine.trap());
+CREATE DOMAIN pg_temp.record AS INT CHECK (mine.trap());
 CREATE DOMAIN pg_temp.oid AS pg_catalog.oid CHECK (mine.trap());
 CREATE DOMAIN pg_temp.timestamptz AS pg_catalog.timestamptz CHECK (mine.trap());
 DO $$

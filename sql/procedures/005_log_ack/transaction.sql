@@ -78,7 +78,7 @@ BEGIN
     IF v_result IS NOT NULL THEN
         NULL;
     ELSIF jsonb_typeof(p_ack -> 'acks') = 'array' THEN
-        SELECT queen.log_ack_decide_v3(p_pid, p_group, v_worker, a.hashes, a.statuses, a.offsets, a.old_range, a.old_ids,
+        SELECT queen.log_ack_found_v1(p_pid, p_group, v_worker, a.hashes, a.statuses, a.offsets, a.old_range, a.old_ids,
                    (p_found ->> 'committed')::BIGINT, (p_found ->> 'batchEnd')::BIGINT, (p_found ->> 'offs')::BIGINT[],
                    CASE WHEN p_ack ? 'delays' THEN ARRAY(SELECT jsonb_array_elements_text(p_ack -> 'delays')::INT) END,
                    CASE WHEN p_ack ? 'errors' THEN ARRAY(SELECT jsonb_array_elements_text(p_ack -> 'errors')) END, p_ack -> 'sealedErrors')

@@ -59,12 +59,8 @@ BEGIN
             RAISE EXCEPTION 'queen.ack: offset % is not in the leased batch, which has the offsets % to %', p_offset, v_first, c.batch_end
                 USING ERRCODE = 'QA003';
         END IF;
-        IF p_offset > v_first THEN
-            c.implicit_acks := queen.log_implicit_acks_after_v1(c.implicit_acks, int8range(v_first, NULL), int8multirange(int8range(v_first, p_offset)), v_lease);
-        END IF;
         -- This fails only if the lease has expired since the check above.
-        IF queen.log_ack_at_v1(p_partition_id, v_group, v_lease, p_offset, TRUE, (p_offset - v_first + 1)::INT,
-                               FALSE, p_offset < c.batch_end, c.implicit_acks) -> 'ok' = 'true' THEN
+        IF queen.log_ack_decide_v3(c, v_lease, ARRAY[p_offset]) -> 'ok' = 'true' THEN
             RETURN;
         END IF;
     END IF;

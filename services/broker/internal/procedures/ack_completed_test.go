@@ -31,7 +31,7 @@ func (b *bench) sameAck(pid uuid.UUID, worker string, ids []uint64, ready func(g
 	for _, g := range groups {
 		ready(g)
 	}
-	want := b.resultOf(`SELECT queen.log_ack_decide_v3($1, $2, $3, $4, NULL, NULL, NULL, NULL, NULL, NULL, NULL)`, pid, groups[0], worker, split(ids))
+	want := b.resultOf(`SELECT queen.log_ack_found_v1($1, $2, $3, $4, NULL, NULL, NULL, NULL, NULL, NULL, NULL)`, pid, groups[0], worker, split(ids))
 	got := b.resultOf(`SELECT queen.log_ack_by_hash_v3($1, $2, $3, $4, NULL, NULL, NULL, NULL)`, pid, groups[1], worker, split(ids))
 	require.Equal(b.t, want, got, "%v", ids)
 	require.Equal(b.t, b.state(pid, groups[0]), b.state(pid, groups[1]), "%v", ids)

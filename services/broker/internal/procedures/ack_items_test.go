@@ -158,7 +158,7 @@ func TestACursorThatMovesDuringTheSearch(t *testing.T) {
 				if _, err = conn.Exec(ctx, `UPDATE queen.log_consumers SET `+c.now); err != nil {
 					return err
 				}
-				return conn.QueryRow(ctx, `SELECT queen.log_ack_decide_v3($1, $2, '', $3, NULL, NULL, NULL, NULL, $4, $5, $6)`,
+				return conn.QueryRow(ctx, `SELECT queen.log_ack_found_v1($1, $2, '', $3, NULL, NULL, NULL, NULL, $4, $5, $6)`,
 					pid, group, ids, committed, end, offs).Scan(&raw)
 			}))
 			got := object(t, raw)

@@ -189,7 +189,7 @@ func TestTheCursorsOfADeletedQueueAreNotFound(t *testing.T) {
 	for _, call := range []string{
 		`queen.log_ack_at_v1($1, 'g', 'w', 0) -> 'ok'`,
 		`queen.log_ack_multi_v1(ARRAY[$1::UUID::TEXT], '{g}', '{0}', '{w}', '{1}') #> '{results,0,ok}'`,
-		`queen.log_ack_decide_v3($1, 'g', 'w', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL) -> 'ok'`,
+		`queen.log_ack_found_v1($1, 'g', 'w', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL) -> 'ok'`,
 		`EXISTS (SELECT FROM queen.log_ack_batches_v1(ARRAY[$1::UUID], '{g}', '{0}', '{w}', '{1}', NULL))`,
 		`queen.log_dlq_head_v1($1, 'g', 'w', 0, NULL, 't', '1', '') -> 'ok'`,
 		`queen.log_renew_lanes_v1('w', 60, ARRAY[$1::UUID], '{g}') -> 'renewed' = '1'`,
