@@ -106,6 +106,29 @@ AS $$
     FROM queen.log_staged_read_v2(p_shards, p_max_rows, p_max_bytes, p_skip_tenants, p_skip_queues, p_skip_partitions) AS s
 $$;
 
+-- Reports whether a lease is that of a pop with concurrent=true, which a broker shows with a UUID of version 8.
+CREATE OR REPLACE FUNCTION queen.log_concurrent_lease_v1(p_worker TEXT)
+RETURNS BOOLEAN
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT p_worker LIKE '________-____-8___-____-____________'
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_pop_round_v1(
+    p_tenants UUID[], p_queues TEXT[], p_groups TEXT[], p_workers TEXT[], p_budgets INTEGER[], p_max_partitions INTEGER[], p_max_bytes INTEGER[],
+    p_lease_seconds INTEGER[], p_auto_ack BOOLEAN[], p_ends INTEGER[], p_pids UUID[], p_names TEXT[], p_known_bases BIGINT[], p_known_times TIMESTAMPTZ[])
+RETURNS TABLE (r_ord INTEGER, r_state TEXT, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGER,
+               r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_at TIMESTAMPTZ, r_blob BYTEA)
+LANGUAGE plpgsql VOLATILE
+SET work_mem = '64MB'
+AS $$
+BEGIN
+    RETURN QUERY SELECT * FROM queen.log_pop_round_v2(
+        p_tenants, p_queues, p_groups, p_workers, ARRAY(SELECT queen.log_concurrent_lease_v1(w) FROM unnest(p_workers) AS w), p_budgets,
+        p_max_partitions, p_max_bytes, p_lease_seconds, p_auto_ack, p_ends, p_pids, p_names, p_known_bases, p_known_times);
+END
+$$;
+
 -- The list pop with arrays. A broker passes one element in each, and always asks for first contact.
 CREATE OR REPLACE FUNCTION queen.log_pop_list_v3(
     p_tenant UUID, p_queue TEXT, p_group TEXT, p_partitions TEXT[], p_workers TEXT[], p_budgets INTEGER[], p_max_bytes BIGINT[],
@@ -119,8 +142,9 @@ LANGUAGE sql VOLATILE
 SET work_mem = '64MB'
 AS $$
     SELECT * FROM queen.log_pop_list_v4(
-        p_tenant, p_group, p_workers[1], p_budgets[1], p_max_bytes[1], p_lease_seconds[1], p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from,
-        p_conflated_max, p_asked, p_known_pids, p_known_bases, p_known_times, p_max_stored, p_queue, p_partitions, p_pids, p_skip_window[1])
+        p_tenant, p_group, p_workers[1], queen.log_concurrent_lease_v1(p_workers[1]), p_budgets[1], p_max_bytes[1], p_lease_seconds[1],
+        p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from, p_conflated_max, p_asked, p_known_pids, p_known_bases, p_known_times,
+        p_max_stored, p_queue, p_partitions, p_pids, p_skip_window[1])
 $$;
 
 -- The pops in the binary format. log_pop_conflation_v1 precedes them in their transaction, and leaves settings for log_pop_pack_v1.

@@ -69,6 +69,9 @@ CREATE TABLE IF NOT EXISTS queen.log_consumers (
     sealed_error      JSONB,
     -- TRUE if the lease delivered only the message at batch_end. It has no meaning without a lease.
     conflated         BOOLEAN,
+    -- TRUE if the lease is that of a pop with concurrent=true, whose consumer handles other messages at the same time.
+    -- It has no meaning without a lease.
+    concurrent        BOOLEAN,
     -- The state of maxDeliveries (004_log_pop/deliveries.sql). alone is TRUE if the leased message is the only one
     -- that its consumer handles, so that an expiry counts against it. It has no meaning without a lease.
     alone             BOOLEAN,

@@ -22,6 +22,7 @@ type Pop struct {
 	Budget        int    // messages, over all partitions
 	LeaseSeconds  int    // <= 0: the queue's own lease time
 	Worker        string // becomes the lease id
+	Concurrent    bool   // the consumer handles other messages at the same time
 	AutoAck       bool
 	MaxPartitions int // <= 0: no limit
 	// Waited says that the pop has waited, so that PopWildcard and PopSpecific create no queue.
@@ -65,11 +66,11 @@ type Conflation struct {
 
 // Both statements start with the values of Pop.args.
 const (
-	listStatement = `SELECT * FROM queen.log_pop_list_v4($1, $2, $3, $4, $5, $6, $7, $8, $9, $10,
-		$11, $12, $13, $14, $15::text[]::timestamptz[], $16, $17, $18, $19, $20)`
-	searchStatement = `SELECT * FROM queen.log_pop_search_v1($1, $2, $3, $4, $5, $6, $7, $8, $9,
-		CASE WHEN $22::interval > '0' THEN queen.iso_us_v1(least(queen.try_timestamptz($10), now() - $22)) ELSE $10 END,
-		$11, $12, $13, $14, $15::text[]::timestamptz[], $16, $17, $18, $19, $20, $21)`
+	listStatement = `SELECT * FROM queen.log_pop_list_v4($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11,
+		$12, $13, $14, $15, $16::text[]::timestamptz[], $17, $18, $19, $20, $21)`
+	searchStatement = `SELECT * FROM queen.log_pop_search_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10,
+		CASE WHEN $23::interval > '0' THEN queen.iso_us_v1(least(queen.try_timestamptz($11), now() - $23)) ELSE $11 END,
+		$12, $13, $14, $15, $16::text[]::timestamptz[], $17, $18, $19, $20, $21, $22)`
 )
 
 // args returns the arguments that all claims share, followed by more.
@@ -85,8 +86,9 @@ func (p *Pop) args(more ...any) []any {
 		partitions, bases, times = append(partitions, k.PartitionID), append(bases, k.Base), append(times, k.CreatedAt)
 	}
 	return append([]any{
-		p.Tenant, p.Group, p.Worker, min(p.Budget, math.MaxInt32), p.MaxBytes, min(p.LeaseSeconds, math.MaxInt32), p.AutoAck, p.MaxPartitions,
-		p.SubMode, p.SubFrom, conflatedMax, p.Conflation != nil && p.Conflation.Asked, partitions, bases, times, p.MaxStoredBytes,
+		p.Tenant, p.Group, p.Worker, p.Concurrent, min(p.Budget, math.MaxInt32), p.MaxBytes, min(p.LeaseSeconds, math.MaxInt32),
+		p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, conflatedMax, p.Conflation != nil && p.Conflation.Asked,
+		partitions, bases, times, p.MaxStoredBytes,
 	}, more...)
 }
 

@@ -95,7 +95,7 @@ RETURNS TIMESTAMPTZ
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-    RETURN CASE WHEN queen.log_concurrent_lease_v1(c.worker_id) THEN queen.log_refund_v1(c, c.batch_end - p_begun) ELSE c.limited_until END;
+    RETURN CASE WHEN c.concurrent THEN queen.log_refund_v1(c, c.batch_end - p_begun) ELSE c.limited_until END;
 END
 $$;
 

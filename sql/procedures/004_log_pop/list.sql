@@ -41,8 +41,8 @@ $$;
 --
 -- work_mem is large enough for the largest response, which would otherwise spill to a file.
 CREATE OR REPLACE FUNCTION queen.log_pop_list_v4(
-    p_tenant UUID, p_group TEXT, p_worker TEXT, p_budget INTEGER, p_max_bytes BIGINT, p_lease_seconds INTEGER, p_auto_ack BOOLEAN,
-    p_max_partitions INTEGER, p_sub_mode TEXT, p_sub_from TEXT, p_conflated_max INTEGER, p_asked BOOLEAN,
+    p_tenant UUID, p_group TEXT, p_worker TEXT, p_concurrent BOOLEAN, p_budget INTEGER, p_max_bytes BIGINT, p_lease_seconds INTEGER,
+    p_auto_ack BOOLEAN, p_max_partitions INTEGER, p_sub_mode TEXT, p_sub_from TEXT, p_conflated_max INTEGER, p_asked BOOLEAN,
     p_known_pids UUID[], p_known_bases BIGINT[], p_known_times TIMESTAMPTZ[], p_max_stored BIGINT,
     p_queue TEXT, p_partitions TEXT[], p_pids UUID[], p_skip_window BOOLEAN)
 RETURNS TABLE (r_ord INTEGER, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGER,
@@ -83,8 +83,9 @@ BEGIN
     END IF;
 
     FOR r_ord, r_pid, r_last_offset, r_attempt, r_base, r_start_idx, r_take, r_msg_count, r_created_at, r_blob, v_given_up, r_report IN
-        SELECT * FROM queen.log_claim_v2(v_found.queue, p_group, p_pids, p_partitions, p_skip_window, p_worker, p_budget, p_max_bytes, p_lease_seconds,
-            p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from, v_conflated, FALSE, p_known_pids, p_known_bases, p_known_times, p_max_stored)
+        SELECT * FROM queen.log_claim_v2(v_found.queue, p_group, p_pids, p_partitions, p_skip_window, p_worker, p_concurrent,
+            p_budget, p_max_bytes, p_lease_seconds, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from, v_conflated, FALSE,
+            p_known_pids, p_known_bases, p_known_times, p_max_stored)
     LOOP
         EXIT WHEN r_pid IS NULL;
         v_served := array_append(v_served, r_ord);

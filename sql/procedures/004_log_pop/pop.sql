@@ -2,7 +2,7 @@
 --
 -- Two functions decide what a pop gets and write its lease (invariant one-claim-rule):
 --
---   log_pop_round_v1   round.sql   the ordinary cursors of many groups at once
+--   log_pop_round_v2   round.sql   the ordinary cursors of many groups at once
 --   log_claim_v2       claim.sql   any cursor of one group
 --
 -- Brokers reach the second through two functions, which only supply its candidates and return the same rows:

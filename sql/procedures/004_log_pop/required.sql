@@ -6,7 +6,7 @@
 -- the order of delivery, each with its name, id, queue, deliveryAttempt, segments (seq is the base offset) and the members
 -- of log_claim_history_v1. blobs has the stored segments in the same order.
 --
--- Only brokers of the previous release make the transaction settings, see log_pop_conflation_v1.
+-- Only brokers of the previous release make the transaction settings (see log_pop_conflation_v1) and mark a lease id as concurrent.
 CREATE OR REPLACE FUNCTION queen.log_pop_pack_v1(
     p_tenant UUID, p_queue TEXT, p_partition TEXT, p_namespace TEXT, p_task TEXT, p_group TEXT, p_budget INTEGER, p_lease_seconds INTEGER,
     p_worker TEXT, p_auto_ack BOOLEAN, p_max_partitions INTEGER, p_sub_mode TEXT, p_sub_from TEXT,
@@ -20,7 +20,8 @@ BEGIN
     RETURN QUERY
     WITH claim AS MATERIALIZED (
         SELECT * FROM queen.log_pop_search_v1(
-            p_tenant, p_group, p_worker, p_budget, NULLIF(current_setting('queen.pop_max_bytes', TRUE), '')::bigint, p_lease_seconds, p_auto_ack,
+            p_tenant, p_group, p_worker, queen.log_concurrent_lease_v1(p_worker),
+            p_budget, NULLIF(current_setting('queen.pop_max_bytes', TRUE), '')::bigint, p_lease_seconds, p_auto_ack,
             p_max_partitions, p_sub_mode, p_sub_from, NULLIF(current_setting('queen.pop_conflation', TRUE), '')::int,
             (current_setting('queen.pop_asks_conflation', TRUE) = 'true') IS TRUE, p_known_pids, p_known_bases, p_known_times, 0,
             p_queue, p_partition, COALESCE(p_namespace, ''), COALESCE(p_task, ''), (current_setting('queen.pop_waited', TRUE) = 'on') IS TRUE)
@@ -87,7 +88,7 @@ BEGIN
     SELECT c.r_base, c.r_start_idx, c.r_take, c.r_msg_count, c.r_created_at, c.r_blob
     FROM queen.log_claim_v2(
         (SELECT q FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue), p_group,
-        ARRAY[queen.log_partition_id_v1(p_tenant, p_queue, p_partition)], NULL, p_skip_window_debounce, p_worker, p_budget, 0,
+        ARRAY[queen.log_partition_id_v1(p_tenant, p_queue, p_partition)], NULL, p_skip_window_debounce, p_worker, FALSE, p_budget, 0,
         p_lease_seconds, p_auto_ack, 1, p_sub_mode, p_sub_from, FALSE, FALSE, NULL, NULL, NULL, 0) AS c
     WHERE c.r_pid IS NOT NULL
     ORDER BY c.r_base;
@@ -221,7 +222,7 @@ BEGIN
     RETURN QUERY
     WITH claim AS MATERIALIZED (
         SELECT * FROM queen.log_pop_list_v4(
-            p_tenant, p_group, p_worker, p_budget, p_max_bytes, p_lease_seconds, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from,
+            p_tenant, p_group, p_worker, FALSE, p_budget, p_max_bytes, p_lease_seconds, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from,
             p_conflated_max, p_asked, NULL, NULL, NULL, 0, p_queue, v_names, NULL, p_skip_window)
     ), report AS (
         SELECT COALESCE((SELECT c.r_report FROM claim AS c WHERE c.r_pid IS NULL), '{}') AS doc

@@ -19,11 +19,12 @@
 --   locked   another transaction has its cursor
 --   alone    nothing was claimed for the request, because a candidate is not ordinary or the messages exceed p_max_bytes
 -- A request has no rows if its queue, group or tenant is not ordinary.
-CREATE OR REPLACE FUNCTION queen.log_pop_round_v1(
+CREATE OR REPLACE FUNCTION queen.log_pop_round_v2(
     p_tenants        UUID[],
     p_queues         TEXT[],
     p_groups         TEXT[],
     p_workers        TEXT[],
+    p_concurrent     BOOLEAN[],
     p_budgets        INTEGER[],
     p_max_partitions INTEGER[],
     p_max_bytes      INTEGER[], -- of the response, and of the blobs
@@ -118,7 +119,7 @@ BEGIN
             attempt_offset = CASE WHEN p_auto_ack[s.n] THEN l.attempt_offset ELSE s.next END,
             attempt_count = CASE WHEN p_auto_ack[s.n] THEN l.attempt_count ELSE s.attempt END,
             expiries = CASE WHEN s.attempt > 1 THEN l.expiries END, first_expiry_at = CASE WHEN s.attempt > 1 THEN l.first_expiry_at END,
-            alone = CASE WHEN NOT p_auto_ack[s.n] THEN s.apart AND s.take = 1 AND NOT queen.log_concurrent_lease_v1(p_workers[s.n]) END,
+            alone = CASE WHEN NOT p_auto_ack[s.n] THEN s.apart AND s.take = 1 AND NOT p_concurrent[s.n] END, concurrent = p_concurrent[s.n],
             auto_acked = CASE WHEN p_auto_ack[s.n] THEN ARRAY[hashtextextended(p_workers[s.n], 0), s.next, l.committed + s.take] END,
             failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL, conflated = NULL
         FROM slices AS s

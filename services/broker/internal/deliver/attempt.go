@@ -214,7 +214,7 @@ func (p *popState) args() store.Pop {
 	budget := max(min(p.budget(), int(response)/2/p.overhead()), 1)
 	args := store.Pop{
 		Tenant: p.req.Tenant, Group: q.Group, Budget: budget, LeaseSeconds: q.LeaseSeconds,
-		Worker: p.worker, AutoAck: q.AutoAck, MaxPartitions: p.partitionLimit(),
+		Worker: p.worker, Concurrent: q.Concurrent, AutoAck: q.AutoAck, MaxPartitions: p.partitionLimit(),
 		SubMode: q.SubMode, SubFrom: q.SubFrom, MaxBytes: max(response-int64(budget*p.overhead()), 1), MaxStoredBytes: stored,
 	}
 	if p.named() {
@@ -302,16 +302,6 @@ func (p *popState) explain(ctx context.Context, err error) error {
 	default:
 		return fmt.Errorf("%w: %w", ErrFailed, err)
 	}
-}
-
-// newLeaseID returns the id for the lease of a pop. That of a concurrent pop is a UUID of version 8, by which
-// log_concurrent_lease_v1 recognizes it, as it must for the leases of the previous release.
-func (s *Service) newLeaseID(req *Request) (string, error) {
-	id, err := s.IDs.New()
-	if req.Query.Concurrent {
-		id[6] = 0x80 | id[6]&0x0f
-	}
-	return id.String(), err
 }
 
 // locked reports whether the last search was empty because of another transaction.

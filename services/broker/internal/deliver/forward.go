@@ -60,9 +60,13 @@ func (p *Parked) forwardAttempt(ctx context.Context) (done bool, err error) {
 
 // claimAt forwards a claim and decodes its messages. It returns a reason if the claim must be made here.
 func (p *Parked) claimAt(ctx context.Context, link *peers.Link) (peers.Reason, error) {
-	id, err := p.newLeaseID(&p.req)
+	id, err := p.IDs.New()
 	if err != nil {
 		return "", err
+	}
+	if p.req.Query.Concurrent {
+		// The peer may be of the previous release, which passes only the id to the database (log_concurrent_lease_v1).
+		id[6] = 0x80 | id[6]&0x0f
 	}
 	defer p.releaseMemory()
 	response, _ := p.expect()
@@ -73,7 +77,7 @@ func (p *Parked) claimAt(ctx context.Context, link *peers.Link) (peers.Reason, e
 	if p.forwarded == nil {
 		p.forwarded = peers.NewPop(p.wokenByPeer)
 	}
-	claim := p.forwardedClaim(p.Forwarder.LeaseAt(link, id))
+	claim := p.forwardedClaim(p.Forwarder.LeaseAt(link, id.String()))
 	c, err := p.forwarded.Claim(ctx, link, claim)
 	// Without a result, the id stays with the peer, and returnLost may get it at any time.
 	if errors.Is(err, peers.ErrLost) || err == nil && !c.Waits {
@@ -219,8 +223,8 @@ func (p *popState) handBack(ctx context.Context, claimed []store.Popped) {
 func (p *popState) abandonLease(ctx context.Context) error {
 	lease := unusedLease{id: p.worker, repeat: firstRepeat}
 	_, _ = p.unused.Do(context.WithoutCancel(ctx), lease, nil)
-	id, err := p.newLeaseID(&p.req)
-	p.worker = p.Forwarder.LeaseAt(nil, id)
+	id, err := p.IDs.New()
+	p.worker = p.Forwarder.LeaseAt(nil, id.String())
 	return err
 }
 

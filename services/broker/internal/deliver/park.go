@@ -54,11 +54,11 @@ func (p *Parked) Request() Request { return p.req }
 // Begin makes one attempt. It returns either the result or a Parked pop, on which the caller must
 // then call OnResult or Wait. The caller releases the result. A request whose context has ended claims nothing more.
 func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, error) {
-	worker, err := s.newLeaseID(&req)
+	worker, err := s.IDs.New()
 	if err != nil {
 		return nil, nil, errors.Join(ErrFailed, err)
 	}
-	p := &Parked{popState: s.newPopState(ctx, req, worker), activity: s.Consumers.Begin(req.pollTarget())}
+	p := &Parked{popState: s.newPopState(ctx, req, worker.String()), activity: s.Consumers.Begin(req.pollTarget())}
 	p.joinGroup()
 	if err = p.assumePolicy(ctx); err != nil || !req.Query.Wait || req.Query.Timeout <= 0 {
 		if err == nil {

@@ -291,7 +291,7 @@ func TestAckFindsIDsManyPagesAway(t *testing.T) {
 	b.Exec(`UPDATE queen.log_consumers SET attempt_offset = 6000`)
 	require.Equal(t, hashAck{OK: true, Acked: 6001, Offset: 6000}, ack(1, 3000))
 	require.Equal(t, hashAck{OK: true, Offset: 6000, Noop: []int{0, 1, 3}, Unresolved: []int{2}}, ack(3000, 1, 1<<40, 1500))
-	require.Equal(t, ackState{Committed: 6000, AttemptOffset: new(int64(6000)), Consumed: 6001}, b.state(pid, group))
+	require.Equal(t, ackState{Committed: 6000, AttemptOffset: new(int64(6000)), Consumed: 1}, b.state(pid, group), "only what was delivered counts as consumed")
 }
 
 // A thousand hashes over many segments take one hash join over the batch, even with a plan that

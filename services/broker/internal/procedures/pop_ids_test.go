@@ -49,7 +49,7 @@ func TestAClaimSearchesByNameOnlyWithoutAnID(t *testing.T) {
 			return n
 		}
 		before := searches()
-		tag, err := tx.Exec(ctx, `SELECT FROM queen.log_pop_list_v4($1, 'g', 'w', 9, 9999, 0, FALSE, 0, 'all', '', NULL, FALSE,
+		tag, err := tx.Exec(ctx, `SELECT FROM queen.log_pop_list_v4($1, 'g', 'w', FALSE, 9, 9999, 0, FALSE, 0, 'all', '', NULL, FALSE,
 			NULL, NULL, NULL, 0, 'q', '{a,b,c}', ARRAY[$2, NULL, $3]::uuid[], FALSE)`, store.DefaultTenant(), pids["a"], pids["c"])
 		require.NoError(t, err)
 		require.EqualValues(t, 3, tag.RowsAffected())

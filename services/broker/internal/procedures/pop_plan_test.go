@@ -36,7 +36,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	const chunks = 6
 	size := longtest.Pick(300, 3000) // segments of a deep partition, and idle partitions of a queue
 	byName := func(queue, group string, budget int, mode, from string) string {
-		return fmt.Sprintf(`SELECT r_blob FROM queen.log_pop_search_v1('%s', '%s', 'w', %d, 0, 60, TRUE, 1, '%s', '%s', NULL, FALSE,
+		return fmt.Sprintf(`SELECT r_blob FROM queen.log_pop_search_v1('%s', '%s', 'w', FALSE, %d, 0, 60, TRUE, 1, '%s', '%s', NULL, FALSE,
 			NULL, NULL, NULL, 0, '%s', 'deep', '', '', FALSE)`, store.DefaultTenant(), group, budget, mode, from, queue)
 	}
 	pops := []struct {
@@ -53,7 +53,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 		{"new, far from the head", byName("q", "g7", 10, "new", ""), 0},
 		{"since a time after everything", byName("q", "g8", 10, "all", "2099-01-01"), 0},
 	}
-	const leasing = `SELECT r_blob FROM queen.log_pop_list_v4('00000000-0000-0000-0000-000000000001', 'g9', 'w', 2, 100000, 0, FALSE, 0, NULL, NULL,
+	const leasing = `SELECT r_blob FROM queen.log_pop_list_v4('00000000-0000-0000-0000-000000000001', 'g9', 'w', FALSE, 2, 100000, 0, FALSE, 0, NULL, NULL,
 		NULL, FALSE, NULL, NULL, NULL, 0, 'q', '{deep,deeper}', NULL, FALSE)`
 	const push = `SELECT queen.log_push_multi_v1(ARRAY['names', 'names'], ARRAY['%s', '%s'], ARRAY[1, 1],
 		ARRAY[substr(sha256(''), 1, 16), substr(sha256(''), 1, 16)], ARRAY[-2, -2], ARRAY['1', '1']::bytea[])`

@@ -19,7 +19,7 @@
 //
 //	push   a locked or deleted partition, a suspended tenant, missing encryption, duplicates, a large bundle; see package produce
 //	ack    a request of more than maxAcks batches; by hash in package settle, a locked cursor and a batch that is not leased as given
-//	claim  anything that is not ordinary, or large; see log_pop_round_v1
+//	claim  anything that is not ordinary, or large; see log_pop_round_v2
 //
 // A request that will be rejected thus gets its error outside the round. Any other error aborts the whole round. Each of
 // its parts is then repeated alone, so only the one that caused it fails. If the response is lost, the outcome of all

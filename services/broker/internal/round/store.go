@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	claimStatement = `SELECT * FROM queen.log_pop_round_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)`
+	claimStatement = `SELECT * FROM queen.log_pop_round_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15)`
 
 	codeSerialization = "40001"
 )
@@ -95,6 +95,7 @@ func claimArguments(claims []*Claim) []any {
 		column(claims, func(c *Claim) string { return c.Queue }),
 		column(claims, func(c *Claim) string { return c.Group }),
 		column(claims, func(c *Claim) string { return c.Worker }),
+		column(claims, func(c *Claim) bool { return c.Concurrent }),
 		column(claims, func(c *Claim) int32 { return narrow(max(c.Budget, 1)) }),
 		column(claims, func(c *Claim) int32 { return narrow(cmp.Or(max(c.MaxPartitions, 0), math.MaxInt32)) }),
 		column(claims, func(c *Claim) int32 { return narrow(c.MaxBytes) }),
@@ -104,7 +105,7 @@ func claimArguments(claims []*Claim) []any {
 	}
 }
 
-// claimRow is a row of log_pop_round_v1.
+// claimRow is a row of log_pop_round_v2.
 type claimRow struct {
 	candidate                   int32
 	state                       string

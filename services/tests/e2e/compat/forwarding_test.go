@@ -1,7 +1,10 @@
 package compat_test
 
 import (
+	"fmt"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/tests/internal/audit"
 	"github.com/queenmq/queen/services/tests/internal/harness"
@@ -21,4 +24,24 @@ func TestBrokersForwardToAndFromAReleasedOne(t *testing.T) {
 		})
 	}
 	load.Finish()
+
+	// Either release records that a pop is concurrent, whichever broker the client has reached.
+	for _, preferred := range []*harness.Broker{old, b} {
+		for _, reached := range []*harness.Broker{old, b} {
+			for _, concurrent := range []bool{true, false} {
+				queue := preferred.PreferredQueue(t, reached.Client)
+				reached.PushTogether(t, queue, "p", 9)
+				query := fmt.Sprintf("batch=1&concurrent=%t", concurrent)
+				check := func(got harness.Popped) {
+					require.Equal(t, concurrent, harness.Value[bool](t, db, `SELECT concurrent FROM queen.log_consumers WHERE worker_id = $1`, got.LeaseID))
+					reached.AckOK(t, "", got.Acks("completed")...)
+				}
+				// The first pop of a group, its later ones and that of a partition reach different procedures.
+				for range 3 {
+					check(reached.Pop(t, queue, query))
+				}
+				check(reached.PopPartition(t, queue, "p", query))
+			}
+		}
+	}
 }
