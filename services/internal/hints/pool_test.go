@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -531,17 +532,24 @@ func TestNothingIsBoundWithoutPeers(t *testing.T) {
 	require.Zero(t, p.Stats().Dropped)
 }
 
-func TestTakenPortIsNamed(t *testing.T) {
-	t.Parallel()
-	taken := pool(t, 1, nil)[0]
+// unstarted returns a pool on a port of the loopback address.
+func unstarted(t *testing.T, port int, advertised string, log *slog.Logger) *hints.Pool {
+	t.Helper()
 	p, err := hints.New(hints.Config{
-		Enabled: true, Port: taken.port, BindAddr: "127.0.0.1", Peers: "127.0.0.1", Heartbeat: heartbeat, DeadThreshold: 5 * heartbeat,
+		Enabled: true, Port: port, BindAddr: "127.0.0.1", AdvertiseHost: advertised, Peers: "127.0.0.1",
+		Heartbeat: heartbeat, DeadThreshold: 5 * heartbeat,
 	}, hints.Deps{
-		Log: logtest.New(t), Meter: noop.Meter{},
+		Log: log, Meter: noop.Meter{},
 		Installation: func(context.Context) (uuid.UUID, error) { return installation, nil },
 	})
 	require.NoError(t, err)
-	require.ErrorContains(t, p.Start(t.Context()), "QUEEN_MESH_PORT")
+	return p
+}
+
+func TestTakenPortIsNamed(t *testing.T) {
+	t.Parallel()
+	taken := pool(t, 1, nil)[0]
+	require.ErrorContains(t, unstarted(t, taken.port, "", logtest.New(t)).Start(t.Context()), "QUEEN_MESH_PORT")
 }
 
 func TestAdvertisedAddress(t *testing.T) {
@@ -554,14 +562,7 @@ func TestAdvertisedAddress(t *testing.T) {
 		"invalid..name":  address(free[0]), // falls back to the bind address instead of failing
 	} {
 		log, lines := logtest.NewRecorder()
-		p, err := hints.New(hints.Config{
-			Enabled: true, Port: free[0], BindAddr: "127.0.0.1", AdvertiseHost: advertised, Peers: "127.0.0.1",
-			Heartbeat: heartbeat, DeadThreshold: 5 * heartbeat,
-		}, hints.Deps{
-			Log: log, Meter: noop.Meter{},
-			Installation: func(context.Context) (uuid.UUID, error) { return installation, nil },
-		})
-		require.NoError(t, err)
+		p := unstarted(t, free[0], advertised, log)
 		require.NoError(t, p.Start(t.Context()))
 		require.NoError(t, p.Stop(t.Context()))
 		require.Contains(t, lines.String(), "addr="+want, advertised)

@@ -167,17 +167,7 @@ func TestPopMaintenance(t *testing.T) {
 func TestQueueSettingsAreReloadedWithoutAHint(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t, "QUEEN_CACHE_REFRESH_INTERVAL_MS=1000")
-	other := b.Sibling(t)
-	q := queueName(t)
-	held := func() bool {
-		b.PushEach(t, q, "", 1)
-		began := time.Now()
-		require.Len(t, b.Pop(t, q, "batch=2&wait=true&timeout=20000&autoAck=true").Messages, 1)
-		return time.Since(began) > 1500*time.Millisecond
-	}
-	held() // makes the broker cache the settings without a wait time
-	other.Configure(t, q, `{"minPopWaitTime":1600}`)
-	harness.Eventually(t, 15*time.Second, "its pops are held", held)
+	requireOptionReaches(t, b.Sibling(t), b)
 }
 
 // A mode applies to all brokers, including those that receive no hint.

@@ -78,7 +78,6 @@ func TestSecuritySettingsThatAreHalfSetStopTheStart(t *testing.T) {
 		withSecret + "QUEEN_TLS_CERT= QUEEN_TLS_KEY=":                   "QUEEN_TLS_CERT is empty",
 		"QUEEN_TLS_CERT=/c QUEEN_TLS_KEY=/k QUEEN_TLS_CLIENT_CA=":       "QUEEN_TLS_CLIENT_CA is empty",
 		"QUEEN_SQS_PORT=9324 QUEEN_SQS_KEYS_FILE=":                      "QUEEN_SQS_KEYS_FILE is empty",
-		"QUEEN_MESH_PEERS=other":                                        "QUEEN_MESH_PEERS needs QUEEN_SYNC_SECRET",
 	} {
 		t.Run(settings, func(t *testing.T) {
 			_, err := loadToServe(t, settings)

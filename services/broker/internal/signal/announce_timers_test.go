@@ -80,7 +80,7 @@ func TestEachBrokerAnnouncesItsOwnTimers(t *testing.T) {
 
 func TestConcurrentLaterTimersSendNoHints(t *testing.T) {
 	t.Parallel()
-	h := &countingHints{}
+	h := &timerHints{}
 	a := &signal.Announcer{Peers: h}
 	a.TimerDue(due, time.Hour)
 	var wg sync.WaitGroup
@@ -95,15 +95,8 @@ func TestConcurrentLaterTimersSendNoHints(t *testing.T) {
 	require.EqualValues(t, 1, h.sent.Load())
 }
 
-type countingHints struct {
-	signal.Peers
-	sent atomic.Int64
-}
-
-func (h *countingHints) TimerDue(time.Time) { h.sent.Add(1) }
-
 func TestTimerDueDoesNotAllocate(t *testing.T) {
-	a := &signal.Announcer{Peers: &countingHints{}}
+	a := &signal.Announcer{Peers: &timerHints{}}
 	a.TimerDue(due, time.Hour)
 	require.Zero(t, testing.AllocsPerRun(100, func() { a.TimerDue(due, 2*time.Hour) }))
 	require.Zero(t, testing.AllocsPerRun(100, func() { a.TimerDue(due, 0) }))
@@ -111,7 +104,7 @@ func TestTimerDueDoesNotAllocate(t *testing.T) {
 
 // BenchmarkTimerDue measures the cost of a timer that needs no hint.
 func BenchmarkTimerDue(b *testing.B) {
-	a := &signal.Announcer{Peers: &countingHints{}}
+	a := &signal.Announcer{Peers: &timerHints{}}
 	a.TimerDue(due, time.Hour)
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {

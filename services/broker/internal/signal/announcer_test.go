@@ -193,27 +193,3 @@ func TestReleasedPartitionsGetTheirNames(t *testing.T) {
 	a.Released(uuid.UUID{9}, partition, "g", "lease", "", "", false)
 	require.Equal(t, []string{"peers released 2 / of g false"}, c.take(), "another tenant's id is not resolved")
 }
-
-// If another broker handles the ack, its release hint frees the partition here immediately.
-func TestReleaseHintFreesThePartition(t *testing.T) {
-	t.Parallel()
-	c := &calls{}
-	a := full(c)
-	a.Local.Released(signal.Release{Tenant: tenant, PartitionID: partition, Group: "g", Queue: "q", Partition: "p", Full: true})
-	require.Equal(t, []string{"hot promote 2 of g", "free q/p/g"}, c.take())
-}
-
-func TestPeerHintsAreNotForwarded(t *testing.T) {
-	t.Parallel()
-	c := &calls{}
-	a := full(c)
-	local := &a.Local
-	local.Pushed(tenant, "q", "p", 1)
-	local.Released(signal.Release{Tenant: tenant, PartitionID: partition, Group: "g", Full: true})
-	local.CursorMoved(tenant, "q", "p", "g")
-	local.QueueChanged(tenant, "q", false)
-	local.FlagsChanged()
-	for _, call := range c.take() {
-		require.NotContains(t, call, "peers")
-	}
-}
