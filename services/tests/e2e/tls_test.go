@@ -132,10 +132,8 @@ func TestBadTLSSettingsEndTheBoot(t *testing.T) {
 	db, ca := harness.Shared(t).DB, certtest.NewCA(t)
 	own := ca.Issue(t, "127.0.0.1")
 	for want, env := range map[string][]string{
-		`QUEEN_TLS_KEY.*with QUEEN_TLS_CERT`:         {"QUEEN_TLS_CERT=" + own.CertFile},
-		`QUEEN_TLS_CERT.*with .*QUEEN_TLS_CLIENT_CA`: {"QUEEN_TLS_CLIENT_CA=" + ca.CertFile},
-		`QUEEN_TLS_KEY.*does not match`:              {"QUEEN_TLS_CERT=" + own.CertFile, "QUEEN_TLS_KEY=" + ca.KeyFile},
-		`QUEEN_TLS_KEY.*not its contents`:            {"QUEEN_TLS_CERT=" + own.CertFile, "QUEEN_TLS_KEY=" + string(own.KeyPEM)},
+		`QUEEN_TLS_KEY.*does not match`:   {"QUEEN_TLS_CERT=" + own.CertFile, "QUEEN_TLS_KEY=" + ca.KeyFile},
+		`QUEEN_TLS_KEY.*not its contents`: {"QUEEN_TLS_CERT=" + own.CertFile, "QUEEN_TLS_KEY=" + string(own.KeyPEM)},
 	} {
 		end := harness.RunBroker(t, db, env)
 		require.NotZero(t, end.Code, end)

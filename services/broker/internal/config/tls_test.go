@@ -14,9 +14,9 @@ func TestTLSVariablesAreSetTogetherAndArePaths(t *testing.T) {
 		require.NoError(t, valid.Validate())
 	}
 	for invalid, want := range map[config.TLS]string{
-		{Cert: "c"}:                              `^QUEEN_TLS_KEY=""`,
-		{Key: "k"}:                               `^QUEEN_TLS_CERT=""`,
-		{ClientCA: "ca"}:                         `^QUEEN_TLS_CERT=""`,
+		{Cert: "c"}:                              `^QUEEN_TLS_KEY="".*with QUEEN_TLS_CERT`,
+		{Key: "k"}:                               `^QUEEN_TLS_CERT="".*with QUEEN_TLS_KEY or QUEEN_TLS_CLIENT_CA`,
+		{ClientCA: "ca"}:                         `^QUEEN_TLS_CERT="".*with QUEEN_TLS_KEY or QUEEN_TLS_CLIENT_CA`,
 		{Cert: "c", Key: "-----BEGIN sesame"}:    `^QUEEN_TLS_KEY: .*not its contents$`,
 		{Cert: "c", Key: "LS0tLS1CRUdJTisesame"}: `^QUEEN_TLS_KEY: .*not its contents$`,
 	} {

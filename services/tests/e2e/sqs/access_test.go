@@ -83,7 +83,10 @@ func TestABrokerWithoutKeysAndWithItsOwnURLAndRegion(t *testing.T) {
 	for body, code := range map[string]string{"x": accepted, "%01": "InvalidMessageContents"} {
 		require.Equal(t, code, s.api.exchange(t, s.api.form(t, q.path(), "Action=SendMessage&MessageBody="+body)).code(t))
 	}
+	require.Equal(t, "InvalidAction", s.api.exchange(t, s.api.form(t, "/", "Action=Publish")).code(t))
 	require.NotEmpty(t, q.await(t, 1)[0].Attributes["SenderId"])
+	require.EqualValues(t, 1, s.Metric(t, `queen_sqs_requests_total{action="unknown",code="InvalidAction"}`))
+	require.EqualValues(t, 1, s.Metric(t, `queen_sqs_request_duration_seconds_count{action="CreateQueue"}`))
 	require.EqualValues(t, 1, s.Metric(t, `queen_sqs_requests_total{action="SendMessage",code="ok"}`))
 	require.EqualValues(t, 1, s.Metric(t, `queen_sqs_requests_total{action="SendMessage",code="InvalidMessageContents"}`))
 	require.EqualValues(t, 1, s.Metric(t, `queen_sqs_messages_total{event="sent"}`))
