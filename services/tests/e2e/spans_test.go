@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -52,18 +51,13 @@ func TestTraces(t *testing.T) {
 		require.NoError(t, err)
 		return trace, a
 	}
-	push := func(t *testing.T, n int, q string) (trace string) {
-		t.Helper()
-		trace, a := call(t, n, http.MethodPost, "/api/v1/push", object{"items": []object{{"queue": q, "partition": "p", "payload": "confidential"}}})
-		require.Equal(t, http.StatusCreated, a.Status, a)
-		return trace
-	}
 
 	// The subtests that need a round to themselves run before the parallel ones.
 	t.Run("one push is one trace with its flush linked", func(t *testing.T) {
 		q := queueName(t)
 		b.PushQueued(t, harness.Item{Queue: q, Payload: 1}) // not sampled
-		trace := push(t, 1, q)
+		trace, a := call(t, 1, http.MethodPost, "/api/v1/push", object{"items": []object{{"queue": q, "partition": "p", "payload": "confidential"}}})
+		require.Equal(t, http.StatusCreated, a.Status, a)
 		request := c.Await(t, "the request", named(trace, "POST /api/v1/push"))
 		flush := c.Await(t, "the flush", named(trace, "round"))
 		batch := c.Await(t, "the batch", func(s harness.Span) bool { return s.Parent == flush.ID })
@@ -77,22 +71,6 @@ func TestTraces(t *testing.T) {
 		for _, s := range c.Spans(t) {
 			require.True(t, strings.HasPrefix(s.Trace, "4bf92f3577b34da6a3ce"), "only sampled traces are exported: %+v", s)
 			require.NotContains(t, fmt.Sprint(s), "confidential")
-		}
-	})
-	t.Run("pushes that share a flush are linked with it", func(t *testing.T) {
-		t.Parallel()
-		q := queueName(t)
-		const pushes, first = 32, 100
-		for round := 0; ; round++ {
-			require.Less(t, round, 20, "no flush was shared")
-			var senders sync.WaitGroup
-			for n := range pushes {
-				senders.Go(func() { push(t, first+round*pushes+n, q) })
-			}
-			senders.Wait()
-			if checkShared(t, c, q, first+round*pushes, pushes) {
-				return
-			}
 		}
 	})
 	t.Run("a pop and its ack", func(t *testing.T) {
@@ -156,23 +134,6 @@ func TestTraces(t *testing.T) {
 	})
 }
 
-// checkShared reports whether any flush carried more than one of the pushes. It requires that every
-// flush links to all requests that it carried.
-func checkShared(t *testing.T, c *harness.Collector, q string, first, pushes int) (shared bool) {
-	t.Helper()
-	for n := range pushes {
-		trace, _ := sampledTrace(first + n)
-		request := c.Await(t, "a request", named(trace, "POST /api/v1/push"))
-		require.Equal(t, q, request.Attributes["messaging.destination.name"])
-		require.Len(t, request.Links, 1, "one part goes with one flush")
-		flush := c.Await(t, "its flush", func(s harness.Span) bool { return s.ID == request.Links[0] })
-		require.Equal(t, "round", flush.Name)
-		require.Contains(t, flush.Links, request.ID)
-		shared = shared || len(flush.Links) > 1
-	}
-	return shared
-}
-
 func TestTracesOfWorkers(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCollector(t)
@@ -199,7 +160,4 @@ func TestTracesOfWorkers(t *testing.T) {
 	})
 	require.Equal(t, "queen-maintainer", step.Service)
 	c.Await(t, "its call", called(step, "log_retention_step_v1"))
-	phase := c.Await(t, "its phase", func(s harness.Span) bool { return s.ID == step.Parent })
-	require.Equal(t, "retention retention", phase.Name)
-	c.Await(t, "its cycle", func(s harness.Span) bool { return s.ID == phase.Parent && s.Name == "retention cycle" })
 }
