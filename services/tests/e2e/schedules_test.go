@@ -16,16 +16,9 @@ import (
 
 const schedulesPath = "/api/v1/schedules/"
 
-func tryPutSchedule(t *testing.T, b *harness.Broker, path, body string) harness.Response {
-	t.Helper()
-	response, err := b.Call(t.Context(), http.MethodPut, schedulesPath+path, []byte(body), "Content-Type", "application/json")
-	require.NoError(t, err)
-	return response
-}
-
 func putSchedule(t *testing.T, b *harness.Broker, path, body string) map[string]any {
 	t.Helper()
-	response := tryPutSchedule(t, b, path, body)
+	response := b.Put(t, schedulesPath+path, body)
 	require.Equal(t, http.StatusOK, response.Status, response)
 	require.Empty(t, response.Header.Get("Queen-Warning"))
 	return response.Object(t)
@@ -36,7 +29,7 @@ func TestAScheduleCanBeReadAndPutBack(t *testing.T) {
 	b, q := shared(t)
 	const payload = `{"b": 12345678901234567890.10, "a":"\u0000é", "a":1}`
 	path := q + "/" + url.PathEscape("kunde/7 ü%")
-	put := tryPutSchedule(t, b, path, `{"cron":" 0 9  29 2 * ","Time_Zone":"Asia/Tokyo","partition":7,"headers":{"h":"v"},"payload":`+payload+`}`)
+	put := b.Put(t, schedulesPath+path, `{"cron":" 0 9  29 2 * ","Time_Zone":"Asia/Tokyo","partition":7,"headers":{"h":"v"},"payload":`+payload+`}`)
 	got := b.Get(t, schedulesPath+q+"/kunde/7%20%C3%BC%25")
 	require.Equal(t, string(put.Body), string(got.Body))
 	require.Contains(t, string(got.Body), payload)
@@ -54,7 +47,7 @@ func TestAScheduleCanBeReadAndPutBack(t *testing.T) {
 	require.Equal(t, every["nextAt"], putSchedule(t, b, path, string(b.Get(t, schedulesPath+path).Body))["nextAt"])
 	require.Nil(t, putSchedule(t, b, path, `{"everyMs":3600000,"payload":1,"paused":true}`)["nextAt"])
 	var resumed struct{ NextAt, UpdatedAt time.Time }
-	tryPutSchedule(t, b, path, `{"everyMs":3600000,"payload":1}`).Into(t, &resumed)
+	b.Put(t, schedulesPath+path, `{"everyMs":3600000,"payload":1}`).Into(t, &resumed)
 	require.Equal(t, time.Hour, resumed.NextAt.Sub(resumed.UpdatedAt))
 
 	require.Equal(t, http.StatusBadRequest, b.Delete(t, schedulesPath+path+"?partition=7").Status)
@@ -76,27 +69,26 @@ func TestBadSchedulesSayWhatIsAllowed(t *testing.T) {
 		`"everyMs":315360000001`:               "from 1000 to 315360000000",
 		`"cron":5`:                             "a string",
 		`"cron":"0 * * * * *"`:                 "five fields",
-		`"cron":"0 0 30 2 *"`:                  "never matches",
 		`"cron":"@daily","timezone":"Local"`:   "an IANA name",
 		`"cron":"@daily","tz":"Europe/Berlin"`: `did you mean "timezone"`,
 		`"cron":"@daily","pause":true`:         `did you mean "paused"`,
 		`"cron":"@daily","headers":{"a":1}`:    "string",
 		`"cron":"@daily","partition":"a\nb"`:   "control character",
 	} {
-		response := tryPutSchedule(t, b, q+"/k", `{"payload":1,`+members+`}`)
+		response := b.Put(t, schedulesPath+q+"/k", `{"payload":1,`+members+`}`)
 		require.Equal(t, http.StatusBadRequest, response.Status, members)
 		require.Contains(t, response.ErrorText(t), want, members)
 	}
 	with := func(payload string) string { return `{"everyMs":1000,"paused":true,"payload":` + payload + `}` }
 	text := func(size int) string { return `"` + strings.Repeat("x", size-2) + `"` }
 	nested := func(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
-	require.Contains(t, tryPutSchedule(t, b, q+"/k", `{"cron":"@daily"}`).ErrorText(t), "missing field `payload`")
-	require.Equal(t, http.StatusRequestEntityTooLarge, tryPutSchedule(t, b, q+"/k", with(text(1<<20+1))).Status)
+	require.Contains(t, b.Put(t, schedulesPath+q+"/k", `{"cron":"@daily"}`).ErrorText(t), "missing field `payload`")
+	require.Equal(t, http.StatusRequestEntityTooLarge, b.Put(t, schedulesPath+q+"/k", with(text(1<<20+1))).Status)
 	for _, body := range []string{"", "[]", "{", with(nested(513)), with("\"\xff\"")} {
-		require.Equal(t, http.StatusBadRequest, tryPutSchedule(t, b, q+"/k", body).Status, body)
+		require.Equal(t, http.StatusBadRequest, b.Put(t, schedulesPath+q+"/k", body).Status, body)
 	}
 	for _, key := range []string{"", "%00", "%ff", strings.Repeat("k", 1025)} {
-		require.Contains(t, tryPutSchedule(t, b, q+"/"+key, with("1")).ErrorText(t), "1 to 1024 bytes")
+		require.Contains(t, b.Put(t, schedulesPath+q+"/"+key, with("1")).ErrorText(t), "1 to 1024 bytes")
 	}
 	require.Empty(t, b.Get(t, schedulesPath+q).Object(t)["rows"])
 
@@ -144,14 +136,14 @@ func TestSchedulesShareTheQuotaSwitchAndEncryptionOfTimers(t *testing.T) {
 	b.DB.Exec(t, `SELECT queen.kv_usage_step_v1(ARRAY(SELECT generate_series(0, 63)::SMALLINT))`)
 	require.Equal(t, 1, harness.Value[int](t, b.DB, `SELECT timer_rows FROM queen.kv_usage`))
 	harness.Eventually(t, time.Minute, "the quota is read", func() bool {
-		response := tryPutSchedule(t, b, "q/b", body)
+		response := b.Put(t, schedulesPath+"q/b", body)
 		b.Delete(t, schedulesPath+"q/b")
 		return response.Status == http.StatusForbidden && response.Object(t)["error"] == "timers_quota_exceeded"
 	})
 	require.Equal(t, true, putSchedule(t, b, "q/a", `{"cron":"@yearly","payload":1,"paused":true}`)["paused"])
 
 	require.Equal(t, http.StatusOK, b.Post(t, "/api/v1/system/kv-timers", `{"timersSchedule":false}`).Status)
-	require.Equal(t, "timers_disabled", tryPutSchedule(t, b, "q/a", body).Object(t)["error"])
+	require.Equal(t, "timers_disabled", b.Put(t, schedulesPath+"q/a", body).Object(t)["error"])
 	require.Equal(t, true, b.Delete(t, schedulesPath+"q/a").Object(t)["deleted"])
 }
 

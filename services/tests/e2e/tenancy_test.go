@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,7 +34,7 @@ func TestEqualNamesInTwoTenantsAreIndependent(t *testing.T) {
 	}
 	for name, test := range map[string]func(*testing.T, twoTenants){
 		"messages": tenantsHaveOwnMessages, "parked pops": tenantsHaveOwnWakeUps, "keys and timers": tenantsHaveOwnKeysAndTimers,
-		"retention": tenantsHaveOwnRetention, "tenancy off": tenantsStayClosedWithTenancyOff,
+		"retention": tenantsHaveOwnRetention, "tenancy off": tenantsStayClosedWithTenancyOff, "reserved tenant": noCallerIsTheTenantOfDeletedQueues,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -98,9 +99,7 @@ func tenantsHaveOwnWakeUps(t *testing.T, s twoTenants) {
 func tenantsHaveOwnKeysAndTimers(t *testing.T, s twoTenants) {
 	const q, path = "timers", "/api/v1/kv/ns/"
 	put := func(tenant int, key string) harness.Response {
-		a, err := s.at(tenant, 0).Call(t.Context(), http.MethodPut, path+key, fmt.Appendf(nil, `{"value":%d,"forever":true}`, tenant))
-		require.NoError(t, err)
-		return a
+		return s.at(tenant, 0).Put(t, path+key, fmt.Sprintf(`{"value":%d,"forever":true}`, tenant))
 	}
 	schedule := func(tenant int) harness.Response {
 		return s.at(tenant, 0).Post(t, "/api/v1/timers", scheduleTimer(q, "same", "0", base64.StdEncoding.EncodeToString([]byte(strconv.Itoa(tenant)))))
@@ -167,4 +166,11 @@ func tenantsStayClosedWithTenancyOff(t *testing.T, s twoTenants) {
 	require.Equal(t, "consumer not found", off.Ack(t, "", theirs.Acks("completed")...)[0].ErrorText())
 	require.Zero(t, off.Extend(t, theirs.LeaseID, `{"seconds":600}`).Renewed)
 	s.at(1, 0).AckOK(t, "", theirs.Acks("completed")...)
+}
+
+func noCallerIsTheTenantOfDeletedQueues(t *testing.T, s twoTenants) {
+	reserved := harness.Value[string](t, s.DB, `SELECT queen.deleted_tenant_v1()::text`)
+	for _, tenant := range []string{reserved, strings.ToUpper(reserved)} {
+		require.Equal(t, http.StatusForbidden, s.WithToken(tenant).Get(t, "/api/v1/resources/queues").Status)
+	}
 }

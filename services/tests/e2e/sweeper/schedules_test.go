@@ -22,8 +22,7 @@ func (c *fixture) schedulePath(key string) string { return "/api/v1/schedules/" 
 
 func (c *fixture) putSchedule(t *testing.T, key, body string) object {
 	t.Helper()
-	a, err := c.Call(t.Context(), http.MethodPut, c.schedulePath(key), []byte(body), "Content-Type", "application/json")
-	require.NoError(t, err)
+	a := c.Put(t, c.schedulePath(key), body)
 	require.Equal(t, http.StatusOK, a.Status, a)
 	return a.Object(t)
 }
