@@ -165,15 +165,25 @@ func TestLostPushHintCostsAtMostTwoSeconds(t *testing.T) {
 	t.Parallel()
 	s := harness.StartSetup(t, harness.Setup{Brokers: 2, NoMesh: true})
 	writer, readerSide := s.Each[0], s.Each[1]
-	q := queueName(t)
-	for i := range longtest.Pick(3, 6) {
-		partition := fmt.Sprint(i % 2) // new to the hot list in the first two rounds, known afterwards
-		w := park(t.Context(), readerSide, harness.PopPath(q, "wait=true&timeout=30000&autoAck=true&consumerGroup=g"))
-		w.requireParked(t, time.Duration(200+150*i)*time.Millisecond)
-		writer.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: i})
-		pushed := time.Now()
-		require.Equal(t, numbers(i, i+1), w.wait(t).Payloads())
-		require.Less(t, w.began.Add(w.took).Sub(pushed), lostHintLimit())
+	const wait = "wait=true&timeout=30000&autoAck=true&consumerGroup=g"
+	for route, path := range map[string]func(q, partition string) string{
+		"wildcard":  func(q, _ string) string { return harness.PopPath(q, wait) },
+		"partition": func(q, partition string) string { return harness.PopPartitionPath(q, partition, wait) },
+		"discovery": func(q, _ string) string { return "/api/v1/pop?" + wait + "&namespace=" + q },
+	} {
+		t.Run(route, func(t *testing.T) {
+			t.Parallel()
+			q := queueName(t)
+			for i := range longtest.Pick(3, 6) {
+				partition := fmt.Sprint(i % 2) // new to the hot list in the first two rounds, known afterwards
+				w := park(t.Context(), readerSide, path(q, partition))
+				w.requireParked(t, time.Duration(200+150*i)*time.Millisecond)
+				writer.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: i})
+				pushed := time.Now()
+				require.Equal(t, numbers(i, i+1), w.wait(t).Payloads())
+				require.Less(t, w.began.Add(w.took).Sub(pushed), lostHintLimit())
+			}
+		})
 	}
 }
 

@@ -51,6 +51,18 @@ func (w *parked) wait(t *testing.T) harness.Popped {
 	return w.p
 }
 
+// awaitParked waits until the brokers have n waiting pops in all.
+func awaitParked(t *testing.T, b *harness.Broker, n int) {
+	t.Helper()
+	harness.Eventually(t, time.Minute, fmt.Sprint(n, " pops wait"), func() bool {
+		var waiting float64
+		for _, one := range b.Each {
+			waiting += one.Metric(t, "queen_pop_parked")
+		}
+		return waiting == float64(n)
+	})
+}
+
 // awaitRegistered waits until a poll has registered its group. Only messages pushed after that are
 // new to the group.
 func awaitRegistered(t *testing.T, b *harness.Broker, queue, group string) {
@@ -65,7 +77,7 @@ func awaitRegistered(t *testing.T, b *harness.Broker, queue, group string) {
 // proves that the pop was woken.
 func TestLongPollIsWoken(t *testing.T) {
 	t.Parallel()
-	b := harness.StartOne(t, "POP_WAIT_INITIAL_INTERVAL_MS=30000", "POP_WAIT_MAX_INTERVAL_MS=60000")
+	b := harness.StartOne(t, slowPolling...)
 	const wait = "wait=true&timeout=45000"
 	soon := func(t *testing.T, w *parked, want ...string) {
 		t.Helper()
@@ -139,49 +151,12 @@ func TestParkedPopPollsAgainWithoutAWake(t *testing.T) {
 	require.Less(t, w.took, 20*time.Second)
 }
 
-func TestLongPollWakesForAnotherBrokersPush(t *testing.T) {
-	t.Parallel()
-	b := harness.StartOne(t)
-	peer := b.Sibling(t)
-	q := queueName(t)
-	for i, path := range []string{
-		harness.PopPath(q+"-0", "wait=true&timeout=30000&consumerGroup=g"),
-		harness.PopPartitionPath(q+"-1", "p", "wait=true&timeout=30000&consumerGroup=g"),
-		"/api/v1/pop?wait=true&timeout=30000&namespace=" + q + "-2",
-	} {
-		w := park(t.Context(), b, path)
-		w.requireParked(t, 300*time.Millisecond)
-		pushed := time.Now()
-		peer.PushQueued(t, harness.Item{Queue: fmt.Sprintf("%s-%d", q, i), Partition: "p", Payload: i})
-		require.NotEmpty(t, w.wait(t).Messages)
-		require.Less(t, time.Since(pushed), 10*time.Second, "re-checked at least every second")
-	}
-}
-
-func TestLongPollEndsAtItsTimeout(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	for _, path := range []string{
-		harness.PopPath(q, "wait=true&timeout=1500"), harness.PopPartitionPath(q, "p", "wait=true&timeout=1500"),
-		"/api/v1/pop?wait=true&timeout=1500&namespace=" + q,
-	} {
-		w := park(t.Context(), b, path)
-		w.wait(t).RequireEmpty(t)
-		require.GreaterOrEqual(t, w.took, time.Second)
-		require.Less(t, w.took, 10*time.Second)
-	}
-	w := park(t.Context(), b, harness.PopPath(q, "wait=false&timeout=20000"))
-	w.wait(t).RequireEmpty(t)
-	require.Less(t, w.took, 10*time.Second, "wait=false polls once")
-}
-
 func TestLongPollTimeoutDefaultsFromTheEnvironment(t *testing.T) {
 	t.Parallel()
-	b := harness.StartOne(t, "DEFAULT_TIMEOUT=700", "POP_DEFAULT_TIMEOUT_MS=50000")
+	b := harness.StartOne(t, "DEFAULT_TIMEOUT=700", "POP_DEFAULT_TIMEOUT_MS=3600000") // the client would give up before the second
 	w := park(t.Context(), b, harness.PopPath(queueName(t), "wait=true"))
 	w.wait(t).RequireEmpty(t)
 	require.GreaterOrEqual(t, w.took, 500*time.Millisecond)
-	require.Less(t, w.took, 20*time.Second)
 }
 
 func TestLongPollFirstContactKeepsItsPlace(t *testing.T) {
@@ -197,27 +172,22 @@ func TestLongPollFirstContactKeepsItsPlace(t *testing.T) {
 
 func TestDisconnectedLongPollLeasesNothing(t *testing.T) {
 	t.Parallel()
-	b, q := shared(t)
+	b, q := harness.Start(t), queueName(t)
 	b.RequireNone(t, harness.PopPath(q, "consumerGroup=g"))
 	ctx, hangUp := context.WithCancel(t.Context())
 	var polls []*parked
 	for range 5 {
-		polls = append(polls, park(ctx, b, harness.PopPath(q, "wait=true&timeout=50000&consumerGroup=g")))
+		polls = append(polls, park(ctx, b, harness.PopPath(q, "wait=true&timeout=600000&consumerGroup=g")))
 	}
-	for _, w := range polls {
-		w.requireParked(t, 200*time.Millisecond)
-	}
+	awaitParked(t, b, len(polls))
 	hangUp()
 	for _, w := range polls {
 		<-w.done
 		require.ErrorIs(t, w.err, context.Canceled)
 	}
-	// Until the broker notices the disconnects it could still claim for those polls. Give it time
-	// by polling with another group.
-	w := park(t.Context(), b, harness.PopPath(q, "wait=true&timeout=1000&consumerGroup=other"))
-	w.wait(t).RequireEmpty(t)
+	awaitParked(t, b, 0)
 	b.PushEach(t, q, "", 1)
-	p := b.Pop(t, q, "wait=true&timeout=5000&consumerGroup=g")
+	p := b.Pop(t, q, "wait=true&timeout=50000&consumerGroup=g")
 	require.Equal(t, numbers(0, 1), p.Payloads())
 	require.Equal(t, 1, p.Messages[0].DeliveryAttempt, "it was not leased before")
 }
@@ -274,7 +244,7 @@ func TestGracefulStopWakesParkedPollsAndKeepsLeases(t *testing.T) {
 	} {
 		polls = append(polls, park(t.Context(), b, path))
 	}
-	harness.Eventually(t, time.Minute, "all of them are parked", func() bool { return b.Metric(t, "queen_pop_parked") == float64(len(polls)) })
+	awaitParked(t, b, len(polls))
 	b.Terminate(t)
 	for _, w := range polls {
 		w.wait(t).RequireEmpty(t)

@@ -119,8 +119,7 @@ func TestParkedPopsGiveTheirMemoryBack(t *testing.T) {
 	for g := range groups {
 		waiting = append(waiting, park(t.Context(), b, harness.PopPath(q, fmt.Sprintf("wait=true&timeout=60000&batch=5&consumerGroup=g%d", g))))
 	}
-	allParked := func() bool { return b.Metric(t, "queen_pop_parked") == groups }
-	harness.Eventually(t, 30*time.Second, "all are parked", allParked)
+	awaitParked(t, b, groups)
 	requirePopMemoryFree(t, b)
 	pushPayloads(t, b, q, 10, func() string { return incompressible(200_000) })
 	for g, w := range waiting {
@@ -128,7 +127,7 @@ func TestParkedPopsGiveTheirMemoryBack(t *testing.T) {
 		leased = append(leased, w.wait(t))
 		waiting[g] = park(t.Context(), b, harness.PopPath(q, "wait=true&timeout=60000&batch=5&consumerGroup="+leased[g].ConsumerGroup))
 	}
-	harness.Eventually(t, 30*time.Second, "all are parked again", allParked)
+	awaitParked(t, b, groups)
 	for g, w := range waiting {
 		b.AckOK(t, leased[g].ConsumerGroup, leased[g].Acks("completed")...)
 		require.EqualValues(t, len(leased[g].Messages), w.wait(t).Messages[0].Offset)

@@ -97,34 +97,6 @@ func (c *rawConn) head(t *testing.T) string {
 	}
 }
 
-func TestEmptyPopIsABare204(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.Configure(t, q, `{}`)
-	for name, path := range map[string]string{
-		"wildcard":  "/api/v1/pop/queue/" + q,
-		"partition": "/api/v1/pop/queue/" + q + "/partition/p",
-		"discovery": "/api/v1/pop?namespace=" + q,
-		"long poll": "/api/v1/pop/queue/" + q + "?wait=true&timeout=200",
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := dial(t, b)
-			for range 3 {
-				c.send(t, "GET "+path+" HTTP/1.1\nHost: localhost\n\n")
-				head := strings.ToLower(c.head(t))
-				require.True(t, strings.HasPrefix(head, "http/1.1 204"), head)
-				require.NotContains(t, head, "content-length:")
-				require.NotContains(t, head, "transfer-encoding:")
-				require.Zero(t, c.in.Buffered(), "no body follows")
-			}
-			// The connection is still usable: the next response starts at the next byte.
-			c.send(t, "GET /health HTTP/1.1\nHost: localhost\n\n")
-			require.True(t, strings.HasPrefix(c.head(t), "HTTP/1.1 200"))
-		})
-	}
-}
-
 func TestExpectContinueIsHonoured(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -141,8 +113,7 @@ func TestHalfARequestStoresNothing(t *testing.T) {
 	b, q := shared(t)
 	c := dial(t, b)
 	c.send(t, "POST /api/v1/push HTTP/1.1\nHost: localhost\nContent-Length: 1000\n\n"+`{"items":[{"queue":"`+q+`","payload":1}]}`)
-	require.NoError(t, c.Close())
-	// By the time this push returns, the broker has had the chance to process the truncated one.
-	b.PushQueued(t, harness.Item{Queue: q + "-2", Payload: 1})
+	require.NoError(t, c.Conn.(*net.TCPConn).CloseWrite())
+	require.NotContains(t, c.head(t), "HTTP/1.1 2")
 	require.False(t, b.DB.HasQueue(t, q))
 }

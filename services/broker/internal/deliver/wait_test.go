@@ -45,10 +45,13 @@ func TestEmptyLongPollTakesItsTimeout(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				b := setup(t, config.Flow{})
-				a := <-b.start(t.Context(), wildcard(query(true, timeout)))
-				require.NoError(t, a.err)
-				require.Nil(t, a.popped)
-				require.Equal(t, want, a.took)
+				q := query(true, timeout)
+				for _, req := range []deliver.Request{wildcard(q), specific(q), {Tenant: tenant, Route: deliver.Discover, Query: q}} {
+					a := <-b.start(t.Context(), req)
+					require.NoError(t, a.err)
+					require.Nil(t, a.popped)
+					require.Equal(t, want, a.took, req.Route)
+				}
 			})
 		})
 	}

@@ -118,14 +118,29 @@ func (p *parking) deliver() {
 	p.hub.Wake(store.DefaultTenant(), "q", "p")
 }
 
+// fail makes the next claim of one parked pop fail.
+func (p *parking) fail() {
+	p.store.mu.Lock()
+	p.store.err = errors.New("lost")
+	p.store.mu.Unlock()
+	p.hub.Wake(store.DefaultTenant(), "q", "p")
+}
+
 const longPoll = "GET /api/v1/pop/queue/q?wait=true&timeout=%d HTTP/1.1\r\nHost: x\r\n\r\n"
 
-// sendLongPoll sends a waiting pop and gives it time to be parked.
+// sendLongPoll sends a waiting pop.
 func sendLongPoll(t *testing.T, conn io.Writer, timeout time.Duration) {
 	t.Helper()
 	_, err := fmt.Fprintf(conn, longPoll, timeout.Milliseconds())
 	require.NoError(t, err)
-	time.Sleep(3 * httpapi.ParkAfter) // the response must be the same whether or not it was parked
+}
+
+// park sends a pop with a long timeout, and waits until n pops wait on parked connections.
+func (p *parking) park(t *testing.T, conn io.Writer, n int) {
+	t.Helper()
+	sendLongPoll(t, conn, time.Minute)
+	// Parked also counts a connection that is idle after a parked pop, until its next request is read.
+	require.Eventually(t, func() bool { return p.svc.Waiting() == n && p.server.Parked() >= n }, time.Minute, time.Millisecond)
 }
 
 // readResponse reads one response.
@@ -143,15 +158,14 @@ func TestParkedPopGetsTheUsualResponse(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
 		for range 3 { // on one connection
-			sendLongPoll(t, conn, 20*time.Second)
+			p.park(t, conn, 1)
 			p.deliver()
 			parked, body := readResponse(t, r)
 			require.Equal(t, http.StatusOK, parked.StatusCode)
 			require.Contains(t, body, `"data":"hello"`)
 
 			p.deliver()
-			_, err := fmt.Fprintf(conn, longPoll, 0)
-			require.NoError(t, err)
+			sendLongPoll(t, conn, 0)
 			ordinary, _ := readResponse(t, r)
 			for _, res := range []*http.Response{parked, ordinary} {
 				_, err := http.ParseTime(res.Header.Get("Date"))
@@ -169,10 +183,8 @@ func TestAParkedPopEndsAtItsTimeout(t *testing.T) {
 		conn, r := p.dial()
 		began := time.Now()
 		sendLongPoll(t, conn, 400*time.Millisecond)
-		head := readHead(t, r)
+		require.Regexp(t, bareNoContent, readHead(t, r))
 		require.GreaterOrEqual(t, time.Since(began), 400*time.Millisecond)
-		require.True(t, strings.HasPrefix(head, "HTTP/1.1 204 No Content\r\n"), head)
-		require.NotContains(t, head, "Content-")
 		sendLongPoll(t, conn, 400*time.Millisecond)
 		require.True(t, strings.HasPrefix(readHead(t, r), "HTTP/1.1 204 "), "the connection goes on")
 	})
@@ -181,7 +193,7 @@ func TestAParkedPopEndsAtItsTimeout(t *testing.T) {
 func TestRequestPipelinedAfterAParkedPopIsServed(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
-		sendLongPoll(t, conn, 20*time.Second)
+		p.park(t, conn, 1)
 		_, err := io.WriteString(conn, "GET /status HTTP/1.1\r\nHost: x\r\n\r\n")
 		require.NoError(t, err)
 		p.deliver()
@@ -221,11 +233,8 @@ func TestPipelinedRequestsKeepTheirOrderAcrossHijacks(t *testing.T) {
 func TestParkedPopReportsItsError(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
-		sendLongPoll(t, conn, 20*time.Second)
-		p.store.mu.Lock()
-		p.store.err = errors.New("lost")
-		p.store.mu.Unlock()
-		p.hub.Wake(store.DefaultTenant(), "q", "p")
+		p.park(t, conn, 1)
+		p.fail()
 		res, body := readResponse(t, r)
 		require.Equal(t, http.StatusInternalServerError, res.StatusCode)
 		require.Equal(t, `{"error":"pop failed"}`, body)
@@ -237,15 +246,13 @@ func TestParkedPopReportsItsError(t *testing.T) {
 func TestDisconnectCancelsAParkedPop(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, _ := p.dial()
-		sendLongPoll(t, conn, 20*time.Second)
+		p.park(t, conn, 1)
 		other, r := p.dial()
-		sendLongPoll(t, other, 20*time.Second)
-		require.Eventually(t, func() bool { return p.svc.Waiting() == 2 }, 10*time.Second, time.Millisecond)
+		p.park(t, other, 2)
 		require.NoError(t, conn.Close())
 		require.Eventually(t, func() bool {
 			_, metrics := p.call(http.MethodGet, "/metrics/prometheus", "")
-			return strings.Contains(metrics, `http_server_active_requests 2`) || // includes the metrics request itself
-				strings.Contains(metrics, `http_server_active_requests{otel_scope_name="",otel_scope_schema_url="",otel_scope_version=""} 2`)
+			return strings.Contains(metrics, "\nhttp_server_active_requests 2\n") // includes the metrics request itself
 		}, 10*time.Second, 10*time.Millisecond)
 		p.deliver()
 		_, body := readResponse(t, r)
@@ -256,7 +263,7 @@ func TestDisconnectCancelsAParkedPop(t *testing.T) {
 func TestStopCompletesParkedPopsAndClosesConnections(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		parked, r := p.dial()
-		sendLongPoll(t, parked, 20*time.Second)
+		p.park(t, parked, 1)
 		idle, ri := p.dial()
 		sendLongPoll(t, idle, 300*time.Millisecond)
 		readHead(t, ri)
@@ -277,7 +284,7 @@ func TestStopCompletesParkedPopsAndClosesConnections(t *testing.T) {
 func TestLeaveClosesParkedConnectionsAfterTheirResponse(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		parked, r := p.dial()
-		sendLongPoll(t, parked, 20*time.Second)
+		p.park(t, parked, 1)
 		resting, ri := p.dial()
 		sendLongPoll(t, resting, 200*time.Millisecond)
 		readHead(t, ri)
@@ -289,7 +296,7 @@ func TestLeaveClosesParkedConnectionsAfterTheirResponse(t *testing.T) {
 		_, err := r.ReadByte()
 		require.ErrorIs(t, err, io.EOF)
 
-		sendLongPoll(t, resting, 20*time.Second)
+		p.park(t, resting, 1)
 		p.deliver()
 		res, body = readResponse(t, ri)
 		require.Contains(t, body, `"data":"hello"`)
@@ -300,8 +307,7 @@ func TestLeaveClosesParkedConnectionsAfterTheirResponse(t *testing.T) {
 func TestAStopWaitsForPopsThatAreParkedAfterItBegan(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
-		_, err := fmt.Fprintf(conn, longPoll, 20_000)
-		require.NoError(t, err)
+		sendLongPoll(t, conn, time.Minute)
 		require.Eventually(t, func() bool { return p.svc.Waiting() == 1 }, 10*time.Second, time.Millisecond)
 		stopped := make(chan error, 1)
 		go func() { stopped <- p.stop() }()
@@ -319,8 +325,7 @@ func TestAStopWaitsForPopsThatAreParkedAfterItBegan(t *testing.T) {
 func TestStopClosesParkedPopsAtItsDeadline(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
-		sendLongPoll(t, conn, 20*time.Second)
-		require.Eventually(t, func() bool { return p.server.Parked() == 1 }, 10*time.Second, time.Millisecond)
+		p.park(t, conn, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		require.ErrorContains(t, p.server.Stop(ctx), "drain parked pops")
@@ -380,19 +385,9 @@ func TestParkedPopKeepsTheHeadersOfMiddleware(t *testing.T) {
 				return next(c)
 			}
 		})
-		for status, finish := range map[int]func(){
-			http.StatusOK: p.deliver,
-			http.StatusInternalServerError: func() {
-				p.store.mu.Lock()
-				p.store.err = errors.New("lost")
-				p.store.mu.Unlock()
-				p.hub.Wake(store.DefaultTenant(), "q", "p")
-			},
-		} {
+		for status, finish := range map[int]func(){http.StatusOK: p.deliver, http.StatusInternalServerError: p.fail} {
 			conn, r := p.dial()
-			_, err := fmt.Fprintf(conn, longPoll, 20_000)
-			require.NoError(t, err)
-			require.Eventually(t, func() bool { return p.server.Parked() == 1 }, 10*time.Second, time.Millisecond)
+			p.park(t, conn, 1)
 			finish()
 			res, _ := readResponse(t, r)
 			require.Equal(t, status, res.StatusCode)

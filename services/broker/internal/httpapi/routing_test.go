@@ -168,14 +168,16 @@ func TestMalformedEscapesAreBadRequests(t *testing.T) {
 }
 
 // Strict clients that see a length or a type on a 204 wait for a body.
+const bareNoContent = `^HTTP/1\.1 204 No Content\r\nDate: [^\r]+\r\n$`
+
 func TestNoContentIsBareAndKeepsTheConnection(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	conn, r := b.dial()
-	for range 3 {
-		_, err := io.WriteString(conn, "GET /api/v1/pop/queue/q HTTP/1.1\r\nHost: x\r\n\r\n")
+	for _, path := range []string{"/api/v1/pop/queue/q", "/api/v1/pop/queue/q/partition/p", "/api/v1/pop?namespace=n"} {
+		_, err := io.WriteString(conn, "GET "+path+" HTTP/1.1\r\nHost: x\r\n\r\n")
 		require.NoError(t, err)
-		require.Regexp(t, `^HTTP/1\.1 204 No Content\r\nDate: [^\r]+\r\n$`, readHead(t, r))
+		require.Regexp(t, bareNoContent, readHead(t, r), path)
 	}
 	_, err := io.WriteString(conn, "GET /status HTTP/1.1\r\nHost: x\r\n\r\n")
 	require.NoError(t, err)
