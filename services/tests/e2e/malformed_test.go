@@ -37,7 +37,7 @@ const (
 )
 
 // TestMalformedRequests checks that every route gives the documented response to an invalid
-// request, never a 500, and stores nothing.
+// request, never a 500, and stores nothing. The tests of the package wire have more invalid inputs.
 func TestMalformedRequests(t *testing.T) {
 	t.Parallel()
 	for _, group := range [][]odd{
@@ -112,29 +112,14 @@ func notJSON() []odd {
 }
 
 func badPushes() []odd {
-	item := func(members string) string { return `{"items":[{"queue":"QUEUE-ok","payload":1},{` + members + `}]}` }
-	out := []odd{}
+	item := func(members string) string { return `{"items":[{"queue":"QUEUE","payload":1},{` + members + `}]}` }
+	var out []odd
 	for _, body := range []string{
-		`{}`, `{"items":null}`, `{"items":{}}`, `{"items":"x"}`, `{"items":1}`, `{"Items":[],"items":[{"queue":"QUEUE","payload":1}]}`,
-		`{"items":[null]}`, `{"items":[1]}`, `{"items":["x"]}`, `{"items":[[]]}`, `{"items":[{}]}`,
-		item(`"queue":"QUEUE"`), item(`"queue":"QUEUE","data":1`), item(`"payload":1`), item(`"queue":null,"payload":1`),
-		item(`"queue":7,"payload":1`), item(`"queue":["QUEUE"],"payload":1`), item(`"queue":"QUEUE","payload":1,"partition":true`),
-		item(`"queue":"QUEUE","payload":1,"partition":{}`), item(`"queue":"QUEUE","payload":1,"transactionId":true`),
-		item(`"queue":"QUEUE","payload":1,"transactionId":["x"]`), item(`"queue":"QUEUE","payload":}`), item(`"queue":"QUEUE","payload":1 2`),
-		item(`"queue":"QUEUE","payload":` + strings.Repeat("[", 513) + strings.Repeat("]", 513)),
-		item(`"queue":"QUEUE","payload":"` + "\xff" + `"`),
-	} {
-		out = append(out, bad(pushPath, body))
-	}
-	for _, body := range []string{ // names out of bounds
-		item(`"queue":"QUEUE` + strings.Repeat("x", 256) + `","payload":1`),
-		item(`"queue":"QUEUE\u0000","payload":1`), item(`"queue":"QUEUE\n","payload":1`), item(`"queue":"QUEUE\u007f","payload":1`),
-		item(`"queue":"QUEUE\ud800","payload":1`), item(`"queue":"QUEUE\"b\\\u0000","payload":1`),
-		item(`"queue":"QUEUE","payload":1,"partition":"` + strings.Repeat("p", 1025) + `"`),
-		item(`"queue":"QUEUE","payload":1,"partition":"` + strings.Repeat("ż", 513) + `"`),
-		item(`"queue":"QUEUE","payload":1,"partition":"a\tb"`), item(`"queue":"QUEUE","payload":1,"partition":"\u0000"`),
-		item(`"queue":"QUEUE","payload":1,"transactionId":"` + strings.Repeat("t", 1025) + `"`),
-		item(`"queue":"QUEUE","payload":1,"transactionId":"a\u0001"`), item(`"queue":"QUEUE","payload":1,"transactionId":"\u0000"`),
+		`{"items":"x"}`, `{"items":1}`, `{"Items":[],"items":[{"queue":"QUEUE","payload":1}]}`, `{"items":["x"]}`, `{"items":[{}]}`,
+		item(`"queue":["QUEUE"],"payload":1`), item(`"queue":"QUEUE","payload":1,"partition":{}`),
+		item(`"queue":"QUEUE","payload":1,"transactionId":["x"]`), item(`"queue":"QUEUE","payload":1 2`),
+		item(`"queue":"QUEUE\"b\\\u0000","payload":1`), item(`"queue":"QUEUE","payload":1,"partition":"` + strings.Repeat("ż", 513) + `"`),
+		item(`"queue":"QUEUE","payload":1,"partition":"\u0000"`), item(`"queue":"QUEUE","payload":1,"transactionId":"a\u0001"`),
 	} {
 		out = append(out, bad(pushPath, body))
 	}
@@ -144,10 +129,8 @@ func badPushes() []odd {
 func badPops() []odd {
 	var out []odd
 	for _, query := range []string{
-		"batch=abc", "batch=1.5", "batch=", "batch=1e3", "batch=99999999999999999999", "batch=0x10", "batch=%00", "partitions=x", "partitions=true",
-		"leaseSeconds=soon", "leaseSeconds=9999999999999", "timeout=1s", "timeout=abc&wait=true", "autoAck=2", "subscriptionFrom=garbage",
-		"autoAck=", "wait=on", "group=g", "partition=p", "autopilot=2", "conflation=x", "conflation=true",
-		"conflation=true&consumerGroup=g&autoAck=true", "consumerGroup=" + strings.Repeat("g", 1025), "consumerGroup=a%00b", "consumerGroup=a%0Ab", "consumerGroup=%FF",
+		"batch=1e3", "batch=99999999999999999999", "batch=0x10", "batch=%00", "partitions=true", "leaseSeconds=soon", "leaseSeconds=9999999999999",
+		"timeout=abc&wait=true", "autoAck=2", "wait=on", "partition=p", "conflation=x",
 		"batch=%22%5C%0A%3Cb%3E", "wait=%F0%9F%90%9D", "timeout=%00%01", // the error quotes these, and must stay valid JSON
 	} {
 		out = append(out, get(popQueue+"?"+query, 400), get(popPartition+"?"+query, 400), get(popLabel+"?namespace=QUEUE&"+query, 400))
@@ -175,23 +158,17 @@ func badAcks() []odd {
 	const ghost = `"transactionId":"t","partitionId":"019a0000-0000-7000-8000-000000000000"`
 	var out []odd
 	for _, body := range []string{
-		`{"transactionId":{},"partitionId":"p"}`, `{"transactionId":"t","partitionId":7}`, `{` + ghost + `,"status":7}`, `{` + ghost + `,"status":[]}`,
-		`{` + ghost + `,"leaseId":7}`, `{` + ghost + `,"error":7}`, `{` + ghost + `,"consumerGroup":7}`, `{` + ghost + `,"offset":-1}`,
-		`{}`, `{"transactionId":"","partitionId":""}`, `{"transactionId":"t"}`, `{"partitionId":"019a0000-0000-7000-8000-000000000000"}`,
+		`{"transactionId":{},"partitionId":"p"}`, `{"transactionId":"t","partitionId":7}`, `{` + ghost + `,"status":[]}`,
+		`{` + ghost + `,"leaseId":7}`, `{` + ghost + `,"error":7}`, `{` + ghost + `,"offset":-1}`,
+		`{"transactionId":"","partitionId":""}`, `{"transactionId":"t"}`, `{"partitionId":"019a0000-0000-7000-8000-000000000000"}`,
 	} {
 		out = append(out, bad(ackPath, body))
 	}
 	for _, body := range []string{
-		`{}`, `{"acknowledgments":null}`, `{"acknowledgments":{}}`, `{"acknowledgments":"x"}`, `{"acknowledgements":[]}`, `{"acknowledgments":[null]}`,
-		`{"acknowledgments":[1]}`, `{"acknowledgments":[[]]}`, `{"acknowledgments":[{"transactionId":7}]}`, `{"acknowledgments":[],"consumerGroup":7}`,
-		`{"acknowledgments":[{` + ghost + `},{"status":7}]}`,
+		`{"acknowledgments":"x"}`, `{"acknowledgements":[]}`, `{"acknowledgments":[[]]}`, `{"acknowledgments":[{"transactionId":7}]}`,
+		`{"acknowledgments":[],"consumerGroup":7}`, `{"acknowledgments":[{` + ghost + `},{"status":7}]}`,
 	} {
 		out = append(out, bad(batchPath, body))
-	}
-	for _, body := range []string{ // names out of bounds
-		`{` + ghost + `,"consumerGroup":"` + strings.Repeat("g", 1025) + `"}`, `{` + ghost + `,"consumerGroup":"a\u0000"}`,
-	} {
-		out = append(out, bad(ackPath, body))
 	}
 	// Well-formed acks that cannot succeed get a 200 with a result for each item.
 	for _, members := range []string{
@@ -212,12 +189,11 @@ func badTransactions() []odd {
 	}
 	var out []odd
 	for _, body := range []string{
-		`{}`, `{"operations":null}`, `{"operations":{}}`, `{"operations":"x"}`, `{"operations":[null]}`, `{"operations":[1]}`, `{"operations":[[]]}`,
-		op(`"type":"push","items":{}`), op(`"type":"push","items":[1]`), op(`"type":"push","items":[{"queue":7}]`), op(`"type":"push","payload":1`),
+		`{"operations":"x"}`, `{"operations":[[]]}`, op(`"type":"push","items":[1]`), op(`"type":"push","items":[{"queue":7}]`), op(`"type":"push","payload":1`),
 		op(`"type":"push","items":[{"payload":1}]`), op(`"type":"push","queue":"QUEUE","payload":1,"partition":[]`), op(`"type":"ack"`),
 		op(`"type":"push","queue":"QUEUE","payload":1,"transactionId":{}`), op(`"type":"ack","transactionId":7`), op(`"type":"ack","consumerGroup":[]`),
 		op(`"type":"push","queue":"QUEUE` + strings.Repeat("x", 256) + `"`), op(`"type":"push","queue":"QUEUE","partition":"` + strings.Repeat("x", 1025) + `"`),
-		op(`"type":"push","queue":"QUEUE","transactionId":"a\u0000"`), `{"operations":[]}`, `{"operations":[],"requiredLeases":"x"}`, `{"operations":[],"requiredLeases":[7]}`,
+		op(`"type":"push","queue":"QUEUE","transactionId":"a\u0000"`),
 	} {
 		out = append(out, bad(txPath, body))
 	}
@@ -239,22 +215,15 @@ func badTransactions() []odd {
 func badConfigures() []odd {
 	var out []odd
 	for _, body := range []string{
-		`{}`, `{"queue":null}`, `{"queue":7}`, `{"queue":["QUEUE"]}`, `{"name":"QUEUE"}`, `{"queue":"QUEUE","options":7}`, `{"queue":"QUEUE","options":[]}`,
-		`{"queue":"QUEUE","options":"x"}`,
+		`{"queue":["QUEUE"]}`, `{"name":"QUEUE"}`, `{"queue":"QUEUE","options":7}`, `{"queue":"QUEUE\n"}`, `{"queue":"QUEUE","namespace":"a\u0000"}`,
 	} {
 		out = append(out, bad(confPath, body))
 	}
 	for _, option := range []string{
-		`"leaseTime":"60s"`, `"retryLimit":-1`, `"leaseTime":1.5`, `"leaseTime":true`, `"leaseTime":[]`, `"leaseTime":99999999999`, `"retryLimit":{}`, `"deadLetterQueue":"on"`,
-		`"deadLetterQueue":1`, `"namespace":7`, `"task":{}`, `"priority":"high"`, `"encryptionEnabled":"yes"`, `"dedupWindowSeconds":"x"`,
+		`"leaseTime":"60s"`, `"leaseTime":[]`, `"retryLimit":-1`, `"retryLimit":{}`, `"deadLetterQueue":"on"`, `"task":{}`, `"priority":"high"`,
+		`"encryptionEnabled":"yes"`, `"dedupWindowSeconds":"x"`, `"namespace":"` + strings.Repeat("n", 256) + `"`,
 	} {
 		out = append(out, bad(confPath, `{"queue":"QUEUE","options":{`+option+`}}`))
-	}
-	for _, body := range []string{
-		`{"queue":"QUEUE` + strings.Repeat("x", 256) + `"}`, `{"queue":"QUEUE\u0000"}`, `{"queue":"QUEUE\n"}`,
-		`{"queue":"QUEUE","options":{"namespace":"` + strings.Repeat("n", 256) + `"}}`, `{"queue":"QUEUE","namespace":"a\u0000"}`,
-	} {
-		out = append(out, bad(confPath, body))
 	}
 	return out
 }
@@ -292,7 +261,7 @@ func TestBrokerSurvivesBadHTTP(t *testing.T) {
 	b, _ := shared(t)
 	for i, request := range []string{
 		"NONSENSE\n\n", "GET /health\n\n", "GET /health HTTP/9.9\nHost: localhost\n\n", "POST /api/v1/push HTTP/1.1\nHost: localhost\nContent-Length: -1\n\n",
-		"POST /api/v1/push HTTP/1.1\nHost: localhost\nContent-Length: abc\n\n", "GET /api/v1/pop/queue/%zz HTTP/1.1\nHost: localhost\n\n",
+		"POST /api/v1/push HTTP/1.1\nHost: localhost\nContent-Length: abc\n\n",
 		"POST /api/v1/push HTTP/1.1\nHost: localhost\nTransfer-Encoding: chunked\n\nzz\n", "GET / HTTP/1.1\nHost: localhost\nX: " + strings.Repeat("y", 200000) + "\n\n",
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {

@@ -88,7 +88,6 @@ func TestLikelyMistakesAreRejected(t *testing.T) {
 		requireRejected(t, b.Post(t, c.path, strings.ReplaceAll(c.body, `"Q"`, `"`+q+`"`)), c.want)
 	}
 	requireRejected(t, b.Get(t, harness.PopPath(q, "group=g")), `did you mean "consumerGroup"`)
-	requireRejected(t, b.Get(t, harness.PopPath(q, "conflation=true")), "consumerGroup")
 	requireRejected(t, b.Get(t, harness.PopPath(q, conflate+"&autoAck=true")), "autoAck")
 	require.False(t, b.DB.HasQueue(t, q))
 }

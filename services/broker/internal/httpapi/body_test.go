@@ -24,6 +24,11 @@ func pushOf(n int) string {
 // frame is the length of a pushOf body without its payload.
 const frame = len(`{"items":[{"queue":"q","payload":}]}`)
 
+// withBudget limits one body and all bodies in flight, and sets how long a request waits for its share.
+func withBudget(body, inflight int64, wait time.Duration) func(*parts) {
+	return func(c *parts) { c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = body, inflight, wait }
+}
+
 func TestBodyLimitIsExact(t *testing.T) {
 	t.Parallel()
 	const limit = 200_000 // beyond the first reservation of a chunked body
@@ -100,9 +105,7 @@ func announce(length int, sent string) string {
 
 func TestContentLengthAloneReservesNoMemory(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *parts) {
-		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = large, 8*large, 10*time.Millisecond
-	})
+	b := setup(t, withBudget(large, 8*large, 10*time.Millisecond))
 	for i := range 12 { // more than the whole budget
 		conn, _ := b.dial()
 		_, err := io.WriteString(conn, announce(large, strings.Repeat("x", i*5000)))
@@ -143,10 +146,7 @@ func TestStalledLargeBodyTimesOutOrIsRejected(t *testing.T) {
 		require.Contains(t, readHead(t, r), "HTTP/1.1 408 ", sent)
 		b.cutOff(announce(100<<10, strings.Repeat("x", sent)))
 	}
-	require.Eventually(t, func() bool {
-		_, families := b.call("GET", "/metrics/prometheus", "")
-		return strings.Contains(families, "\nqueen_http_inflight_body_bytes 0\n")
-	}, 10*time.Second, 10*time.Millisecond)
+	b.requireBudgetsFree()
 }
 
 func TestBodyDeadlineEndsWithTheBody(t *testing.T) {
@@ -177,9 +177,7 @@ func TestInflightBytesAreBoundedAndOverloadIsRetryable(t *testing.T) {
 	for _, chunked := range []bool{false, true} {
 		t.Run(fmt.Sprintf("chunked %v", chunked), func(t *testing.T) {
 			t.Parallel()
-			b := setup(t, func(c *parts) {
-				c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 150_000, 10*time.Millisecond
-			})
+			b := setup(t, withBudget(100_000, 150_000, 10*time.Millisecond))
 			entered, leave := make(chan struct{}, 100), make(chan struct{})
 			b.push = func(context.Context, []wire.PushItem) ([]wire.PushResult, error) {
 				entered <- struct{}{}
@@ -221,9 +219,7 @@ func TestInflightBytesAreBoundedAndOverloadIsRetryable(t *testing.T) {
 }
 
 // manyItems is a push of n of the smallest items.
-func manyItems(n int) string {
-	return `{"items":[` + strings.TrimSuffix(strings.Repeat(`{"queue":"q","payload":1},`, n), ",") + `]}`
-}
+func manyItems(n int) string { return `{"items":[` + repeated(`{"queue":"q","payload":1}`, n) + `]}` }
 
 // holdPush sends a push and returns when it has reached the engine. The returned function lets it
 // finish.
@@ -249,9 +245,7 @@ func (b *bundle) holdPush(body string) (finish func()) {
 
 func TestTinyItemsAreChargedTheirMemoryCost(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *parts) {
-		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 1<<20, 10*time.Millisecond
-	})
+	b := setup(t, withBudget(100_000, 1<<20, 10*time.Millisecond))
 	finish := b.holdPush(manyItems(930)) // 24 kB, which cost 977 KiB of 1024
 	got := b.send(manyItems(50), false)
 	require.Equal(t, http.StatusTooManyRequests, got.status)
@@ -267,9 +261,7 @@ func TestTinyItemsAreChargedTheirMemoryCost(t *testing.T) {
 
 func TestObjectsInPayloadsAreNotItems(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *parts) {
-		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 1<<20, 10*time.Millisecond
-	})
+	b := setup(t, withBudget(100_000, 1<<20, 10*time.Millisecond))
 	nested := `{"items":[{"queue":"q","payload":[{}` + strings.Repeat(`,{}`, 900) + `]}]}`
 	finish := b.holdPush(nested)
 	require.Equal(t, http.StatusCreated, b.send(nested, false).status)
@@ -278,9 +270,7 @@ func TestObjectsInPayloadsAreNotItems(t *testing.T) {
 
 func TestMoreItemsThanTheWholeBudgetAreServedAlone(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *parts) {
-		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 100_000, 10*time.Millisecond
-	})
+	b := setup(t, withBudget(100_000, 100_000, 10*time.Millisecond))
 	finish := b.holdPush(manyItems(3000))
 	require.Equal(t, http.StatusTooManyRequests, b.send(manyItems(10), false).status)
 	finish()
@@ -309,9 +299,7 @@ func TestRequestsThatWaitForBytesAreBounded(t *testing.T) {
 
 func TestKeyAndTimerRoutesRejectBodiesInTheirOwnFormat(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *parts) {
-		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 100_000, 10*time.Millisecond
-	})
+	b := setup(t, withBudget(100_000, 100_000, 10*time.Millisecond))
 	finish := b.holdPush(pushOf(90_000))
 	for path, reason := range map[string]string{"/api/v1/kv": "kv_bodies_in_flight", "/api/v1/timers": "timers_bodies_in_flight"} {
 		res, got := b.call("POST", path, strings.Repeat(" ", 50_000)+"[]")
@@ -324,9 +312,7 @@ func TestKeyAndTimerRoutesRejectBodiesInTheirOwnFormat(t *testing.T) {
 
 func TestRejectedBodiesReleaseTheirBudget(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *parts) {
-		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 100_000, 10*time.Second
-	})
+	b := setup(t, withBudget(100_000, 100_000, 10*time.Second))
 	for range 5 {
 		require.Equal(t, http.StatusRequestEntityTooLarge, b.send(pushOf(100_001), true).status)
 		require.Equal(t, http.StatusBadRequest, b.send(strings.Repeat("x", 90_000), false).status)

@@ -63,9 +63,7 @@ func TestDefaultBudgetServesAnyNumberOfItems(t *testing.T) {
 
 func TestSmallRequestsOvertakeLargeOnes(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *parts) {
-		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 1<<20, 1<<20, time.Minute
-	})
+	b := setup(t, withBudget(1<<20, 1<<20, time.Minute))
 	finish := b.holdPush(manyItems(4_000))
 	second := make(chan int)
 	go func() { second <- b.send(manyItems(4_000), false).status }()
