@@ -23,6 +23,7 @@ func TestBothPurgesRemoveMessagesInEveryState(t *testing.T) {
 			q.send(t, numbered("old", 12)...)
 			q.sendWith(t, sqs.SendMessageInput{MessageBody: new("delayed"), DelaySeconds: 900})
 			held := q.await(t, 1)[0]
+			require.Equal(t, counts{visible: 11, inFlight: 1, delayed: 1}, q.counts(t))
 			purge(t, q)
 			require.Zero(t, q.counts(t))
 			s.RequireNone(t, harness.PopPath(q.name, "consumerGroup=audit&subscriptionMode=all"))

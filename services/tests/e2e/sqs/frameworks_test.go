@@ -59,12 +59,11 @@ func TestCountsAsKEDAReadsThem(t *testing.T) {
 	require.Equal(t, attrs{"ApproximateNumberOfMessages": "2", "ApproximateNumberOfMessagesNotVisible": "0"}, out.Attributes)
 }
 
-func TestJobsAsLaravelRetriesAndClearsThem(t *testing.T) {
+func TestAJobAsLaravelRetriesIt(t *testing.T) {
 	t.Parallel()
 	q := shared(t).api.standard(t, nil)
 	q.url = q.api.origins[0] + "/your-account-id/" + q.name
 	const job = `{"displayName":"App\\Jobs\\Mail","data":{"command":"O:13:\"App\\Jobs\\Mail\":1:{s:5:\"\u0000*\u0000to\";s:3:\"a\/b\";}"}}`
-	q.sendWith(t, sqs.SendMessageInput{MessageBody: new("later"), DelaySeconds: 900})
 	q.send(t, job)
 	for attempt := 1; attempt <= 10; attempt++ {
 		m := q.receiveRaw(t, params{"AttributeNames": []string{"ApproximateReceiveCount"}})
@@ -72,11 +71,6 @@ func TestJobsAsLaravelRetriesAndClearsThem(t *testing.T) {
 		require.Equal(t, attrs{"ApproximateReceiveCount": strconv.Itoa(attempt)}, m.Attributes)
 		q.release(t, m)
 	}
-	held := q.oneInFlight(t)
-	require.Equal(t, counts{visible: 1, inFlight: 1, delayed: 1}, q.counts(t))
-	q.purge(t)
-	require.Zero(t, q.counts(t))
-	q.delete(t, held)
 }
 
 func TestAQueueAsSpringCreatesAndReadsIt(t *testing.T) {
