@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -73,6 +74,25 @@ func (s *tenantSpool) awaitAside(t *testing.T, n float64) {
 			len(spoolFiles(t, s.dir)) == 0 && (n > 0 || len(spoolFiles(t, s.asideDir())) == 0)
 	})
 	require.Empty(t, spoolFiles(t, filepath.Join(s.dir, "failed")))
+}
+
+// awaitWhileDraining waits for a condition that may need an empty spool. A load spools as much as the
+// machine allows, so the time limit starts again whenever the spool has shrunk.
+func (s *tenantSpool) awaitWhileDraining(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	least := math.Inf(1) // of the pending messages since the last outage
+	for !done() {
+		harness.Eventually(t, spoolWait, what+", or the spool shrinks", func() bool {
+			status := s.other.Get(t, "/api/v1/status/buffers").Object(t)
+			if status["dbHealthy"] != true {
+				least = math.Inf(1)
+			} else if pending := status["pending"].(float64); pending < least {
+				least = pending
+				return true
+			}
+			return done()
+		})
+	}
 }
 
 // awaitHolding waits until a split that begins now would find these spools, as name:messages.
@@ -249,7 +269,7 @@ func TestSpoolSurvivesSuspensionsAndKillsUnderLoad(t *testing.T) {
 	}
 	awaitMore := func(what string, count func() int64) {
 		want := count() + 10
-		harness.Eventually(t, spoolWait, what, func() bool { return count() >= want })
+		s.awaitWhileDraining(t, what, func() bool { return count() >= want })
 	}
 	for round := range longtest.Pick(2, 12) {
 		awaitMore("the tenant's pushes are queued", producers[s.tenant].queued.Load)
@@ -267,6 +287,7 @@ func TestSpoolSurvivesSuspensionsAndKillsUnderLoad(t *testing.T) {
 	}
 	stop()
 	wg.Wait()
+	s.awaitWhileDraining(t, "no file is left", func() bool { return len(spoolFiles(t, s.dir))+len(spoolFiles(t, s.asideDir())) == 0 })
 	s.awaitAside(t, 0)
 	for c, p := range producers {
 		var payloads []string
