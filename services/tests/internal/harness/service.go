@@ -40,7 +40,7 @@ func (s *service) launch() (err error) {
 	if s.proc != nil {
 		select {
 		case <-s.proc.Done():
-		default: // a second process would fail to bind, while the first one passes for it
+		default: // a second process could not bind the port, and the first would answer its readiness check
 			return fmt.Errorf("%s is still running: stop it before a restart", s.name)
 		}
 	}
