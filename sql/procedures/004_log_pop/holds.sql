@@ -20,8 +20,8 @@ $$;
 -- Returns what a search of one queue at p_now needs: the watermark from which it reads, the time of the
 -- last empty scan, and its p_pauses_or_limits for log_held_until_v2. There is no row while the group is held
 -- in the whole queue. The function is inlined into lateral joins.
-CREATE OR REPLACE FUNCTION queen.log_search_scope_v2(p_queue_id UUID, p_pauses_or_limits BOOLEAN, p_group TEXT, p_now TIMESTAMPTZ)
-RETURNS TABLE (r_since TIMESTAMPTZ, r_verified TIMESTAMPTZ, r_pauses BOOLEAN)
+CREATE OR REPLACE FUNCTION queen.log_search_scope_v3(p_queue_id UUID, p_pauses_or_limits BOOLEAN, p_group TEXT, p_now TIMESTAMPTZ)
+RETURNS TABLE (r_since TIMESTAMPTZ, r_verified TIMESTAMPTZ, r_pauses_or_limits BOOLEAN)
 LANGUAGE sql STABLE
 AS $$
     SELECT GREATEST('1970-01-01T00:00:00Z', w.last_empty_scan_at, CASE WHEN p_now < w.unheld_until THEN w.unheld_from END),
@@ -42,10 +42,10 @@ SET plan_cache_mode = force_custom_plan
 SET jit = off
 AS $$
 DECLARE
-    v_pauses BOOLEAN := EXISTS (
+    v_pauses_or_limits BOOLEAN := EXISTS (
         SELECT FROM queen.log_pauses AS z WHERE z.queue_id = ANY (p_queue_ids) AND z.consumer_group = p_group AND z.paused_until > p_until);
 BEGIN
-    IF NOT v_pauses
+    IF NOT v_pauses_or_limits
        AND NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.consumer_group = p_group AND c.retry_at > p_until)
        AND NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.consumer_group = p_group AND c.halted_offset IS NOT NULL) THEN
         RETURN NULL;
@@ -56,7 +56,7 @@ BEGIN
         LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
         WHERE p.queue_id = ANY (p_queue_ids) AND queen.log_written_since_v1(p.last_write_at, p.written_at, p_since - interval '2 minutes')
           AND (c.partition_id IS NULL OR p.last_offset > c.committed)
-          AND (queen.log_held_until_v2(p.queue_id, v_pauses, p_group, p.name, c) > p_until) IS NOT TRUE);
+          AND (queen.log_held_until_v2(p.queue_id, v_pauses_or_limits, p_group, p.name, c) > p_until) IS NOT TRUE);
 END
 $$;
 
@@ -89,7 +89,7 @@ BEGIN
         END IF;
         IF l.partition_rate IS NOT NULL THEN
             SELECT LEAST(v_next, min(c.limited_until)) INTO v_next
-            FROM queen.log_search_scope_v2(l.queue_id, TRUE, p_group, p_now) AS s
+            FROM queen.log_search_scope_v3(l.queue_id, TRUE, p_group, p_now) AS s
             JOIN queen.log_partitions AS p
               ON p.queue_id = l.queue_id AND queen.log_written_since_v1(p.last_write_at, p.written_at, s.r_since - interval '2 minutes')
             JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group

@@ -21,13 +21,13 @@ SET plan_cache_mode = force_custom_plan
 SET jit = off
 AS $$
 DECLARE
-    v_now    TIMESTAMPTZ := statement_timestamp();
-    v_limit  TIMESTAMPTZ := v_now + make_interval(secs => p_ahead);
-    v_queue  UUID;
-    v_pauses BOOLEAN;
-    v_from   TIMESTAMPTZ;
+    v_now              TIMESTAMPTZ := statement_timestamp();
+    v_limit            TIMESTAMPTZ := v_now + make_interval(secs => p_ahead);
+    v_queue            UUID;
+    v_pauses_or_limits BOOLEAN;
+    v_from             TIMESTAMPTZ;
 BEGIN
-    SELECT q.id, z.r_some INTO v_queue, v_pauses
+    SELECT q.id, z.r_some INTO v_queue, v_pauses_or_limits
     FROM queen.queues AS q CROSS JOIN LATERAL queen.log_group_holds_v1(q.id, q.has_pauses OR q.has_limits, p_group, v_now) AS z
     WHERE q.tenant_id = p_tenant AND q.name = p_queue AND (z.r_until > v_limit) IS NOT TRUE;
     IF NOT FOUND THEN
@@ -37,12 +37,12 @@ BEGIN
     RETURN QUERY
     SELECT x.id, x.name, queen.log_wait_us_v1(x.held_until, v_now)
     FROM (
-        SELECT p.id, p.name, queen.log_held_until_v2(v_queue, v_pauses, p_group, p.name, c) AS held_until
+        SELECT p.id, p.name, queen.log_held_until_v2(v_queue, v_pauses_or_limits, p_group, p.name, c) AS held_until
         FROM queen.log_partitions AS p
         LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
         WHERE p.queue_id = v_queue AND p.id > p_after_id AND p.last_offset > COALESCE(c.committed, -1)
           AND (c.partition_id IS NOT NULL OR queen.log_worth_contact_v1(p.id, p.log_start, p.last_offset, p.last_write_at, v_from))
-          AND (queen.log_held_until_v2(v_queue, v_pauses, p_group, p.name, c) > v_limit) IS NOT TRUE
+          AND (queen.log_held_until_v2(v_queue, v_pauses_or_limits, p_group, p.name, c) > v_limit) IS NOT TRUE
         ORDER BY p.id
         LIMIT GREATEST(p_limit, 1)) AS x;
 END

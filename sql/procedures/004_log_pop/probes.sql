@@ -34,9 +34,9 @@ DECLARE
     v_now TIMESTAMPTZ := statement_timestamp();
     s     RECORD;
 BEGIN
-    SELECT q.id, x.* INTO s FROM queen.queues AS q CROSS JOIN LATERAL queen.log_search_scope_v2(q.id, q.has_pauses OR q.has_limits, p_group, v_now) AS x
+    SELECT q.id, x.* INTO s FROM queen.queues AS q CROSS JOIN LATERAL queen.log_search_scope_v3(q.id, q.has_pauses OR q.has_limits, p_group, v_now) AS x
     WHERE q.tenant_id = p_tenant AND q.name = p_queue;
-    RETURN EXISTS (SELECT FROM queen.log_unheld_pending_v2(s.id, s.r_pauses, p_group, s.r_since, v_now));
+    RETURN EXISTS (SELECT FROM queen.log_unheld_pending_v2(s.id, s.r_pauses_or_limits, p_group, s.r_since, v_now));
 END
 $$;
 
@@ -54,12 +54,12 @@ DECLARE
     v_now TIMESTAMPTZ := clock_timestamp();
     s     RECORD;
 BEGIN
-    SELECT q.id, x.* INTO s FROM queen.queues AS q CROSS JOIN LATERAL queen.log_search_scope_v2(q.id, q.has_pauses OR q.has_limits, p_group, v_now) AS x
+    SELECT q.id, x.* INTO s FROM queen.queues AS q CROSS JOIN LATERAL queen.log_search_scope_v3(q.id, q.has_pauses OR q.has_limits, p_group, v_now) AS x
     WHERE q.tenant_id = p_tenant AND q.name = p_queue;
     RETURN (
         SELECT LEAST(COALESCE(sum(x.r_pending), 0), p_limit)
         FROM (
-            SELECT p.r_pending FROM queen.log_unheld_pending_v2(s.id, s.r_pauses, p_group, s.r_since, v_now) AS p
+            SELECT p.r_pending FROM queen.log_unheld_pending_v2(s.id, s.r_pauses_or_limits, p_group, s.r_since, v_now) AS p
             WHERE p.r_pending > 0 AND (p.r_leased_until >= v_now) IS NOT TRUE
             ORDER BY p.r_pending DESC
             LIMIT NULLIF(GREATEST(p_max_partitions, 0), 0)
@@ -129,10 +129,10 @@ BEGIN
            AND NOT queen.log_discovery_known_v1(p_tenant, p_group, COALESCE(p_namespace, ''), COALESCE(p_task, ''))
         OR EXISTS (
             SELECT 1 FROM queen.queues AS q
-            LEFT JOIN LATERAL queen.log_search_scope_v2(q.id, q.has_pauses OR q.has_limits, p_group, v_now) AS s ON TRUE
+            LEFT JOIN LATERAL queen.log_search_scope_v3(q.id, q.has_pauses OR q.has_limits, p_group, v_now) AS s ON TRUE
             WHERE q.tenant_id = p_tenant AND (COALESCE(p_namespace, '') IN ('', q.namespace)) AND (COALESCE(p_task, '') IN ('', q.task))
               AND (p_group <> '__QUEUE_MODE__' AND NOT queen.log_group_known_v1(p_tenant, q.id, p_group)
-                   OR EXISTS (SELECT FROM queen.log_unheld_pending_v2(q.id, s.r_pauses, p_group, s.r_since, v_now) AS p WHERE p.r_pending > 0)));
+                   OR EXISTS (SELECT FROM queen.log_unheld_pending_v2(q.id, s.r_pauses_or_limits, p_group, s.r_since, v_now) AS p WHERE p.r_pending > 0)));
 END
 $$;
 

@@ -83,7 +83,7 @@ CREATE OR REPLACE FUNCTION queen.log_pop_sample_v1(
     p_now          TIMESTAMPTZ,
     OUT r_pids     UUID[],
     OUT r_open     UUID[],      -- the queues in which the group is not paused as a whole
-    OUT r_since    TIMESTAMPTZ, -- this and the next are the least of log_search_scope_v2
+    OUT r_since    TIMESTAMPTZ, -- this and the next are the least of log_search_scope_v3
     OUT r_verified TIMESTAMPTZ,
     OUT r_seeding  BOOLEAN      -- pages of cursors are pending
 )
@@ -91,15 +91,15 @@ LANGUAGE plpgsql VOLATILE
 SET jit = off
 AS $$
 DECLARE
-    v_pauses  BOOLEAN;
-    v_ranked  BOOLEAN; -- the priorities differ
-    v_seeding TIMESTAMPTZ[] := ARRAY(SELECT queen.log_seeding_from_v1(q.id, p_group) FROM unnest(p_queue_ids) AS q (id));
+    v_pauses_or_limits BOOLEAN;
+    v_ranked           BOOLEAN; -- the priorities differ
+    v_seeding          TIMESTAMPTZ[] := ARRAY(SELECT queen.log_seeding_from_v1(q.id, p_group) FROM unnest(p_queue_ids) AS q (id));
 BEGIN
-    SELECT array_agg(u.id), min(s.r_since), min(s.r_verified), bool_or(s.r_pauses), min(q.priority) < max(q.priority)
-    INTO r_open, r_since, r_verified, v_pauses, v_ranked
+    SELECT array_agg(u.id), min(s.r_since), min(s.r_verified), bool_or(s.r_pauses_or_limits), min(q.priority) < max(q.priority)
+    INTO r_open, r_since, r_verified, v_pauses_or_limits, v_ranked
     FROM unnest(p_queue_ids) AS u (id)
     CROSS JOIN LATERAL (SELECT x.has_pauses, x.has_limits, x.priority FROM queen.queues AS x WHERE x.id = u.id OFFSET 0) AS q
-    CROSS JOIN LATERAL queen.log_search_scope_v2(u.id, q.has_pauses OR q.has_limits, p_group, p_now) AS s;
+    CROSS JOIN LATERAL queen.log_search_scope_v3(u.id, q.has_pauses OR q.has_limits, p_group, p_now) AS s;
 
     r_seeding := array_remove(v_seeding, NULL) <> '{}';
     r_pids := ARRAY(
@@ -111,7 +111,7 @@ BEGIN
           AND COALESCE(p.last_offset > c.committed, queen.log_worth_contact_v1(
                   p.id, p.log_start, p.last_offset, p.last_write_at, v_seeding[array_position(p_queue_ids, p.queue_id)]))
           AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < p_now)
-          AND (queen.log_held_until_v2(p.queue_id, v_pauses, p_group, p.name, c) > p_now) IS NOT TRUE
+          AND (queen.log_held_until_v2(p.queue_id, v_pauses_or_limits, p_group, p.name, c) > p_now) IS NOT TRUE
         ORDER BY CASE WHEN v_ranked THEN (SELECT q.priority FROM queen.queues AS q WHERE q.id = p.queue_id) END DESC, random()
         LIMIT p_size);
 END
