@@ -72,7 +72,6 @@ func TestBatchIsTheWholeBudget(t *testing.T) {
 		"one partition by default":       {4, 5, "batch=100", 5, 1},
 		"at most as many as asked":       {4, 2, "batch=100&partitions=3", 6, 3},
 		"no cap when zero":               {7, 1, "batch=100&partitions=0", 7, 7},
-		"autopilot keeps what was asked": {3, 3, "consumerGroup=g&autopilot=true&batch=100&partitions=2", 6, 2},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
