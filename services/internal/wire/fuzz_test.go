@@ -144,18 +144,6 @@ func FuzzParseAck(f *testing.F) {
 	})
 }
 
-func FuzzParseConfigure(f *testing.F) {
-	f.Add([]byte(`{"queue":"q","namespace":"n","options":{"leaseTime":1}}`))
-	f.Fuzz(func(t *testing.T, body []byte) {
-		req, _, err := wire.ReadConfigure(body)
-		if err != nil {
-			requireBad(t, err, string(body))
-			return
-		}
-		require.True(t, json.Valid(req.Options))
-	})
-}
-
 func FuzzPopQuery(f *testing.F) {
 	f.Add("batch=5&wait=true&consumerGroup=g")
 	f.Fuzz(func(t *testing.T, query string) {

@@ -7,12 +7,8 @@ import (
 
 // Limits of names and bodies.
 const (
-	MaxQueueNameChars     = 255 // in characters, like the database column
-	MaxPartitionBytes     = 1024
-	MaxGroupBytes         = 1024
-	MaxTransactionIDBytes = 1024
-	MaxLeaseIDBytes       = 1024
-	MaxLabelChars         = 255  // namespace and task
+	MaxQueueNameChars     = 255  // in characters, like the database column; also of a namespace and a task
+	MaxTransactionIDBytes = 1024 // also of a partition, a group and a lease
 	MaxSubscriptionBytes  = 2048 // group, namespace and task together: they share an index entry
 	MaxDepth              = 512  // nesting of a JSON value
 	// MaxElements limits the length of every array in a request, because a two-byte element takes
@@ -30,6 +26,7 @@ const (
 const (
 	KindQueue         = "queue"
 	KindPartition     = "partition"
+	KindPartitionID   = "partitionId"
 	KindGroup         = "consumerGroup"
 	KindTransactionID = "transactionId"
 	KindLease         = "leaseId"

@@ -195,3 +195,8 @@ func (k *operationKind) reservedAmong(others [][]byte) string {
 	}
 	return ""
 }
+
+// AppendResults renders the response to a batch of operations on keys or timers. results is a JSON array.
+func AppendResults(dst, results []byte) []byte {
+	return append(append(append(dst, `{"results":`...), results...), '}')
+}

@@ -29,5 +29,5 @@ var queueOptions = []QueueOption{
 	{"priority", OptionInteger, math.MinInt32, "A pop by namespace or task takes from the queues with the highest priority first."},
 	{"partitionIdleSeconds", OptionInteger, 0, "Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds."},
 	{"fairnessSeparator", OptionLabel, 0, "Divides the partitions into shares that take turns, by the text of their names before this one, such as /. Empty turns that off."},
-	{"fairnessWeights", optionWeights, 0, "How many messages each of these shares gets for one of any other share. It needs fairnessSeparator."},
+	{"fairnessWeights", OptionWeights, 0, "How many messages each of these shares gets for one of any other share. It needs fairnessSeparator."},
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
@@ -89,7 +90,7 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 	t.Parallel()
 	f, ctx, at := serveTenants(t), t.Context(), admin.Scope{Queue: "orders", Group: "billing"}
 	stored := must(f, func(c *entry.Call) (json.RawMessage, error) {
-		doc, _, err := f.admin.Configure(ctx, c, wire.ConfigureRequest{Queue: at.Queue, Options: []byte(`{"lease_time":"77"}`)})
+		doc, _, err := f.admin.Configure(ctx, c, queues.ConfigureRequest{Queue: at.Queue, Options: []byte(`{"lease_time":"77"}`)})
 		return doc, err
 	})
 	require.Regexp(t, `"leaseTime": ?77`, string(stored))
@@ -187,7 +188,7 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 	}
 	configures := func(options string) call {
 		return func(c *entry.Call) error {
-			_, _, err := f.admin.Configure(ctx, c, wire.ConfigureRequest{Queue: "q", Options: []byte(options)})
+			_, _, err := f.admin.Configure(ctx, c, queues.ConfigureRequest{Queue: "q", Options: []byte(options)})
 			return err
 		}
 	}

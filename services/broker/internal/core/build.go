@@ -82,8 +82,8 @@ func (c *Core) buildMesh() (err error) {
 	cfg := c.Config
 	c.Mesh, err = signal.NewMesh(cfg.Mesh, signal.MeshDeps{
 		ServerID: cfg.Server.ServerID,
-		Maintenance: func() wire.Maintenance {
-			return wire.Maintenance{Push: c.Modes.PushMaintenance(), Pop: c.Modes.PopMaintenance()}
+		Maintenance: func() signal.Maintenance {
+			return signal.Maintenance{Push: c.Modes.PushMaintenance(), Pop: c.Modes.PopMaintenance()}
 		},
 		Installation: func(ctx context.Context) (id uuid.UUID, err error) {
 			err = c.DB.Retry(ctx, func(ctx context.Context) (err error) {

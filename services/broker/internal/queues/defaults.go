@@ -17,6 +17,6 @@ func ReadDefaults(options []byte) (json.RawMessage, wire.Warnings, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	req, warnings, err := wire.ReadConfigure(body)
+	req, warnings, err := ReadConfigure(body)
 	return req.Options, warnings, err
 }

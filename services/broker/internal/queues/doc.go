@@ -8,6 +8,8 @@
 // An entry is dropped when this broker or a peer announces a change, and expires after MaxAge
 // in case that hint was lost. A decision that must be exact uses Read, or is left to SQL.
 //
+// ReadConfigure reads the request that sets them, and ReadDefaults the defaults of new queues.
+//
 // # Size limits
 //
 // Backlog enforces the queue option maxSize: it rejects pushes to a queue that has too

@@ -12,7 +12,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/internal/hints"
 	"github.com/queenmq/queen/services/internal/lifecycle"
-	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // The mesh sends this broker's announcements to its peers as hints. A hint from a peer has the
@@ -30,7 +29,7 @@ type MeshDeps struct {
 	// Installation identifies the database.
 	Installation func(ctx context.Context) (uuid.UUID, error)
 	// Maintenance returns the maintenance state for the statistics. It may be nil.
-	Maintenance func() wire.Maintenance
+	Maintenance func() Maintenance
 	Log         *slog.Logger
 	Meter       metric.Meter
 }
@@ -178,27 +177,27 @@ func (p peers) TimerDue(at time.Time) { p.send(hints.Hint{Kind: hints.TimerDue, 
 
 func (p peers) FlagsChanged() { p.send(hints.Hint{Kind: hints.FlagsChanged}) }
 
-// Stats returns the state of the pool for the HTTP API: a wire.MeshStats, or a wire.SharedState
+// Stats returns the state of the pool for the HTTP API: a MeshStats, or a SharedState
 // with the reason if the mesh is off. Only brokers count as live servers, because sweepers serve no
 // requests.
 func (m *Mesh) Stats() any {
-	var maintenance wire.Maintenance
+	var maintenance Maintenance
 	if m.deps.Maintenance != nil {
 		maintenance = m.deps.Maintenance()
 	}
 	if !m.cfg.On() {
-		return wire.SharedState{Reason: wire.ReasonNoPeers, Maintenance: maintenance}
+		return SharedState{Reason: ReasonNoPeers, Maintenance: maintenance}
 	}
 	s := m.pool.Stats()
-	out := wire.MeshStats{
+	out := MeshStats{
 		ServerID: m.deps.ServerID, Transport: transport, Port: s.Port, PeerCount: len(s.Peers),
-		Peers: make([]wire.MeshPeer, len(s.Peers)), ServersAlive: m.pool.Count(hints.Broker), EphemeralMembers: len(m.pool.Owners()),
+		Peers: make([]MeshPeer, len(s.Peers)), ServersAlive: m.pool.Count(hints.Broker), EphemeralMembers: len(m.pool.Owners()),
 
 		MessagesSent: s.Sent, MessagesReceived: s.Received, MessagesDropped: s.Dropped,
 		SignatureFailures: s.Refused, HandshakeFailures: s.Refused, Enabled: true, Running: true, Maintenance: maintenance,
 	}
 	for i, p := range s.Peers {
-		out.Peers[i] = wire.MeshPeer{Host: p.Host, Port: p.Port, Connected: p.Connected, Resolved: p.IP != "", ResolvedIP: p.IP}
+		out.Peers[i] = MeshPeer{Host: p.Host, Port: p.Port, Connected: p.Connected, Resolved: p.IP != "", ResolvedIP: p.IP}
 		if !p.Connected {
 			out.ServersDead++
 		}

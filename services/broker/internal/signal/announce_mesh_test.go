@@ -20,7 +20,6 @@ import (
 	"github.com/queenmq/queen/services/internal/hints"
 	"github.com/queenmq/queen/services/internal/testing/hintstest"
 	"github.com/queenmq/queen/services/internal/testing/logtest"
-	"github.com/queenmq/queen/services/internal/wire"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, hintstest.ProbesUnderWay()) }
@@ -154,14 +153,14 @@ func TestAnnouncementsAreAppliedByPeers(t *testing.T) {
 		require.Eventually(t, func() bool { return len(b.taken())-before == len(tc.want) }, 20*time.Second, time.Millisecond, tc.want)
 		require.Equal(t, tc.want, b.taken()[before:])
 	}
-	s := b.Stats().(wire.MeshStats)
+	s := b.Stats().(signal.MeshStats)
 	require.Zero(t, s.MessagesSent, "nothing is passed on")
 	require.Equal(t, int64(11), s.MessagesReceived)
 	// A hint is counted after it is sent, so it may arrive before the count changes.
-	require.Eventually(t, func() bool { return a.Stats().(wire.MeshStats).MessagesSent == 11 }, 20*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return a.Stats().(signal.MeshStats).MessagesSent == 11 }, 20*time.Second, time.Millisecond)
 	require.Equal(t, 2, s.PeerCount)
 	require.Zero(t, s.ServersDead)
-	require.Equal(t, wire.MeshPeer{Host: "127.0.0.1", Port: one, Connected: true, Resolved: true, ResolvedIP: "127.0.0.1"}, s.Peers[0])
+	require.Equal(t, signal.MeshPeer{Host: "127.0.0.1", Port: one, Connected: true, Resolved: true, ResolvedIP: "127.0.0.1"}, s.Peers[0])
 }
 
 // A sweeper receives timer and switch hints, announces the timers it fires, and is not counted as a
@@ -193,7 +192,7 @@ func TestSweepersArePartOfTheMesh(t *testing.T) {
 	require.Equal(t, 1, a.alive())
 }
 
-func (b *broker) alive() int { return b.Stats().(wire.MeshStats).ServersAlive }
+func (b *broker) alive() int { return b.Stats().(signal.MeshStats).ServersAlive }
 
 // byKind sorts hints, because separate datagrams may arrive in any order.
 func byKind(list ...hints.Hint) []hints.Hint {
@@ -205,7 +204,7 @@ func TestMeshIsOffWithoutPeers(t *testing.T) {
 	t.Parallel()
 	b := start(t, 6633, "")
 	require.Nil(t, b.announcer.Peers)
-	require.Equal(t, wire.SharedState{Reason: "no_peers"}, b.Stats())
+	require.Equal(t, signal.SharedState{Reason: "no_peers"}, b.Stats())
 	b.announcer.Pushed(tenant, "q", "p", 1)
 	require.Equal(t, []string{"pushed q/p 1"}, b.taken())
 }

@@ -59,7 +59,7 @@ var kinds = map[[2]string]kind{
 	{"factor"}:                  {"number", "OptionFactor", "float64", "factorOption", "readFactor", "", ""},
 	{"boolean"}:                 {"boolean", "OptionBoolean", "bool", "boolOption", "readBool", "", ""},
 	{"text"}:                    {"string", "OptionLabel", "string", "textOption", "readLabel", "", ""},
-	{"weights"}:                 {"object", "optionWeights", "map[string]int", "weightsOption", "readWeights", "", ""},
+	{"weights"}:                 {"object", "OptionWeights", "map[string]int", "weightsOption", "readWeights", "", ""},
 	{"enum"}:                    {"string", "", "string", "textOption", "", "", ""},
 }
 

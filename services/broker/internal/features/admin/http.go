@@ -11,6 +11,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/spool"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -70,7 +71,7 @@ func (a *Routes) Register() {
 
 // configure handles POST /api/v1/configure.
 func (a *Routes) configure(c *httpapi.Exchange) error {
-	req, err := httpapi.Parse(c, wire.ReadConfigure)
+	req, err := httpapi.Parse(c, queues.ReadConfigure)
 	if err != nil {
 		return err
 	}
@@ -82,13 +83,13 @@ func (a *Routes) configure(c *httpapi.Exchange) error {
 }
 
 // respondConfigured sends the result of a change of options, with any warnings.
-func respondConfigured(c *httpapi.Exchange, result []byte, warnings []wire.OptionWarning) error {
+func respondConfigured(c *httpapi.Exchange, result []byte, warnings []queues.OptionWarning) error {
 	if len(warnings) == 0 {
 		return c.Respond(http.StatusOK, result)
 	}
 	return c.RespondValue(http.StatusOK, struct {
 		wire.Members
-		Warnings []wire.OptionWarning `json:"warnings"`
+		Warnings []queues.OptionWarning `json:"warnings"`
 	}{wire.MembersOf(result), warnings})
 }
 

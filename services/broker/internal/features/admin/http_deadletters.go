@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"regexp"
 
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
@@ -83,8 +84,19 @@ func dlqFilter(p *wire.Fields) store.DLQFilter {
 		From:          p.Time("from"),
 		To:            p.Time("to"),
 		ErrorContains: p.Text("errorContains"),
-		Cause:         p.Cause("cause"),
+		Cause:         readCause(p),
 	}
+}
+
+var causeForm = regexp.MustCompile(`^[0-9a-f]{32}$`)
+
+// readCause returns the id of a cause of dead letters, or "" if it is not given.
+func readCause(p *wire.Fields) string {
+	cause := p.Text("cause")
+	if p.Given("cause") && !causeForm.MatchString(cause) {
+		p.Invalid("cause", "the 32 hexadecimal digits of a cause from GET /api/v1/dlq/summary")
+	}
+	return cause
 }
 
 // purgeDeadLetters handles DELETE /api/v1/dlq.

@@ -33,7 +33,7 @@ func (a *Routes) putDefaults(c *httpapi.Exchange) error {
 	var stored struct{ Effective json.RawMessage }
 	_ = json.Unmarshal(doc, &stored) // it does not come from the client
 	queue, _ := json.Marshal(map[string]any{"options": stored.Effective})
-	return respondConfigured(c, doc, wire.ConfigureRequest{Options: options}.Ineffective(queue))
+	return respondConfigured(c, doc, queues.ConfigureRequest{Options: options}.Ineffective(queue))
 }
 
 // defaultsNames lets a client send back what it has read.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -21,7 +22,7 @@ type Queues interface {
 
 // Configure creates a queue or changes its options. It returns the stored options, and warnings about
 // those that have no effect.
-func (s *Service) Configure(ctx context.Context, call *entry.Call, req wire.ConfigureRequest) (json.RawMessage, []wire.OptionWarning, error) {
+func (s *Service) Configure(ctx context.Context, call *entry.Call, req queues.ConfigureRequest) (json.RawMessage, []queues.OptionWarning, error) {
 	_, err := enter(call, entry.Configure, Scope{Queue: req.Queue})
 	if err == nil && !call.Parsed {
 		req.Options, err = readOptions(req.Options)
@@ -46,7 +47,7 @@ func readOptions(options json.RawMessage) (json.RawMessage, error) {
 	if err != nil {
 		return nil, wire.Invalid("options: a JSON object is needed")
 	}
-	req, _, err := wire.ReadConfigure(body)
+	req, _, err := queues.ReadConfigure(body)
 	return req.Options, err
 }
 

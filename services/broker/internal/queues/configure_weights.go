@@ -1,24 +1,23 @@
-package wire
+package queues
 
 import (
 	"encoding/json"
 	"math"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
-// optionWeights is the type of an object that gives names whole numbers from 1.
-const optionWeights OptionType = "weights"
-
-// The limits of such an object. queen.queue_option_problem_v1 has them too.
+// The limits of an object of weights. queen.queue_option_problem_v1 has them too.
 const (
 	maxWeights     = 1000
 	maxWeight      = 1000
 	maxWeightChars = 255
 )
 
-// weights returns an object of weights as JSON. A weight may be sent as a string.
-func (f *Fields) weights(name string) []byte {
+// readWeights returns an object of weights as JSON. A weight may be sent as a string.
+func readWeights(f *wire.Fields, name string) []byte {
 	var sent map[string]json.Number
 	valid := json.Unmarshal(f.Raw(name), &sent) == nil && len(sent) <= maxWeights
 	weights := make(map[string]int, len(sent))

@@ -1,4 +1,0 @@
-package wire
-
-// KindPartitionID is the name of a partition id in error messages.
-const KindPartitionID = "partitionId"
