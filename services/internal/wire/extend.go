@@ -35,22 +35,22 @@ type ExtendResult struct {
 	ExpiresAt string // earliest expiry of the renewed leases, or "" if there are none
 }
 
-// AppendExtendResult renders the response to a lease extension.
-func AppendExtendResult(dst []byte, r ExtendResult) []byte {
-	dst = append(dst, `{"leaseId":`...)
-	dst = AppendString(dst, r.LeaseID)
-	dst = append(dst, `,"success":`...)
-	dst = appendBool(dst, r.Renewed > 0)
-	dst = append(dst, `,"renewed":`...)
-	dst = strconv.AppendInt(dst, int64(r.Renewed), 10)
-	for _, key := range []string{"newExpiresAt", "expiresAt", "lease_expires_at"} {
-		dst = append(dst, `,"`...)
-		dst = append(dst, key...)
-		dst = append(dst, `":`...)
-		dst = appendOptional(dst, r.ExpiresAt)
-	}
+// ExtendResponse is the response to a lease extension. Clients read the expiry under one of three names.
+type ExtendResponse struct {
+	LeaseID        string  `json:"leaseId"`
+	Success        bool    `json:"success"`
+	Renewed        int     `json:"renewed"`
+	NewExpiresAt   *string `json:"newExpiresAt"`
+	ExpiresAt      *string `json:"expiresAt"`
+	LeaseExpiresAt *string `json:"lease_expires_at"`
+	Code           AckCode `json:"code,omitempty"`
+}
+
+// Response returns the response that reports r.
+func (r ExtendResult) Response() ExtendResponse {
 	if r.Renewed == 0 {
-		dst = appendCode(dst, CodeLeaseLost)
+		return ExtendResponse{LeaseID: r.LeaseID, Code: CodeLeaseLost}
 	}
-	return append(dst, '}')
+	at := &r.ExpiresAt
+	return ExtendResponse{LeaseID: r.LeaseID, Success: true, Renewed: r.Renewed, NewExpiresAt: at, ExpiresAt: at, LeaseExpiresAt: at}
 }

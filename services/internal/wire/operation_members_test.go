@@ -30,7 +30,7 @@ func TestOperationsGetTheirDocumentedForm(t *testing.T) {
 		for _, body := range []string{" " + array, `{"operations" : ` + array + `}`} {
 			ops, _, err := wire.ReadKVOperations([]byte(body))
 			require.NoError(t, err, body)
-			require.Equal(t, want, string(ops.Array))
+			require.Equal(t, want, string(ops))
 		}
 		req, _, err := wire.ReadTransaction([]byte(`{"timers":[ ],"kv": ` + array + `}`))
 		require.NoError(t, err, sent)

@@ -8,21 +8,15 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Operations is the body of POST /api/v1/kv or POST /api/v1/timers.
-type Operations struct {
-	// Array holds the operations with their documented names, words and types.
-	// It aliases the body when that is how they were sent.
-	Array json.RawMessage
-}
-
 // ReadKVOperations reads the body of POST /api/v1/kv: an array of operations, or an object with
 // one under "operations". Missing members and values out of range are left to the database.
-func ReadKVOperations(body []byte) (Operations, Warnings, error) {
+// It returns the array with the documented names, words and types, which aliases the body if that is how they were sent.
+func ReadKVOperations(body []byte) (json.RawMessage, Warnings, error) {
 	return readOperations(body, keyOperations.read)
 }
 
 // ReadTimerOperations is ReadKVOperations for POST /api/v1/timers.
-func ReadTimerOperations(body []byte) (Operations, Warnings, error) {
+func ReadTimerOperations(body []byte) (json.RawMessage, Warnings, error) {
 	return readOperations(body, timerOperations.read)
 }
 
@@ -31,37 +25,34 @@ var (
 	opNames         = NewNames("op").Lenient()
 )
 
-func readOperations(body []byte, read func(p *Parser) (Operations, error)) (ops Operations, _ Warnings, err error) {
+func readOperations(body []byte, read func(p *Parser) (json.RawMessage, error)) (ops json.RawMessage, _ Warnings, err error) {
 	if jsontext.Value(body).Kind() == '[' {
 		return readBareOperations(body, read)
 	}
 	f := ReadNested(body, operationsNames, func(p *Parser, _ string) (bool, error) {
-		if kind := p.dec.PeekKind(); kind != '[' {
-			return true, p.wrongKind("an array", kind)
-		}
 		ops, err = read(p)
 		return true, err
 	})
-	if ops.Array == nil {
+	if ops == nil {
 		f.Fail(Invalid("missing field `operations`: an array of operations is needed"))
 	}
 	if f.err != nil {
-		return Operations{}, nil, f.err
+		return nil, nil, f.err
 	}
 	return ops, f.Warnings(), nil
 }
 
-func readBareOperations(body []byte, read func(p *Parser) (Operations, error)) (Operations, Warnings, error) {
+func readBareOperations(body []byte, read func(p *Parser) (json.RawMessage, error)) (json.RawMessage, Warnings, error) {
 	p, err := newParser(body)
 	if err != nil {
-		return Operations{}, nil, err
+		return nil, nil, err
 	}
 	ops, err := read(p)
 	if err == nil {
 		err = p.finish()
 	}
 	if err != nil {
-		return Operations{}, nil, err
+		return nil, nil, err
 	}
 	return ops, p.warnings, nil
 }
@@ -92,9 +83,9 @@ func (s operationSet) find(sent string) *operationKind {
 	return &s[i]
 }
 
-// Read parses the next array of operations. It copies the array only if an operation has to be
+// read parses the next array of operations. It copies the array only if an operation has to be
 // rewritten.
-func (s operationSet) read(p *Parser) (ops Operations, _ error) {
+func (s operationSet) read(p *Parser) (ops json.RawMessage, _ error) {
 	if len(p.path) == 0 {
 		p.push("operations")
 		defer p.pop()
@@ -118,11 +109,11 @@ func (s operationSet) read(p *Parser) (ops Operations, _ error) {
 		return nil
 	})
 	if err != nil {
-		return Operations{}, err
+		return nil, err
 	}
-	ops.Array = p.since(start)
+	ops = p.since(start)
 	if out != nil {
-		ops.Array = append(bytes.TrimLeft(out, Blanks+":"), p.body[copied:p.dec.InputOffset()]...)
+		ops = append(bytes.TrimLeft(out, Blanks+":"), p.body[copied:p.dec.InputOffset()]...)
 	}
 	return ops, nil
 }

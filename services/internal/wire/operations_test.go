@@ -21,7 +21,7 @@ func TestOperationsAreFoundInBothForms(t *testing.T) {
 	} {
 		ops, _, err := wire.ReadKVOperations([]byte(body))
 		require.NoError(t, err, body)
-		require.JSONEq(t, want, string(ops.Array))
+		require.JSONEq(t, want, string(ops))
 	}
 }
 

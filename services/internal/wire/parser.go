@@ -49,7 +49,7 @@ func newParser(body []byte) (*Parser, error) {
 // Blanks are the characters that JSON allows between tokens.
 const Blanks = " \t\r\n"
 
-// Read resets the parser to the start of body.
+// read resets the parser to the start of body.
 func (p *Parser) read(body []byte) {
 	p.body = body
 	// The library treats unpaired surrogate escapes as invalid UTF-8, so its check is turned off.
@@ -250,7 +250,7 @@ func (p *Parser) tagged(tag string, read func(word string) error) error {
 	return read(word)
 }
 
-// survey consumes an object and returns it together with the string value of the member tag. tag
+// findTag consumes an object and returns it together with the string value of the member tag. tag
 // must be a single lowercase word.
 func (p *Parser) findTag(tag string) (object []byte, word string, err error) {
 	before := p.dec.InputOffset()
@@ -272,18 +272,6 @@ func (p *Parser) findTag(tag string) (object []byte, word string, err error) {
 func (p *Parser) skip() error {
 	_, err := p.Raw()
 	return err
-}
-
-// quoted consumes a string and returns it with its quotes. It returns nil for null.
-func (p *Parser) quoted() ([]byte, error) {
-	switch kind := p.dec.PeekKind(); kind {
-	case 'n':
-		return nil, p.skip()
-	case '"':
-		return p.Raw()
-	default:
-		return nil, p.wrongKind("a string", kind)
-	}
 }
 
 // verbatim returns the contents of a quoted string and whether they are free of escapes. Only then

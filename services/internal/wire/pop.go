@@ -176,7 +176,7 @@ func rejectPop(f *Fields, name, allowed string) {
 	f.Fail(Invalid("%s=%q: %s is allowed", name, Clip(f.Raw(name)), allowed))
 }
 
-// popInt and popBool reject an empty value, although other routes treat it as absent. A client that
+// popInt and PopBool reject an empty value, although other routes treat it as absent. A client that
 // sends "?autoAck" is unlikely to mean false.
 func popInt(f *Fields, name string, fallback int) int {
 	if !f.Has(name) {

@@ -3,18 +3,18 @@ package wire
 import "time"
 
 // RejectionError is the error for a rejected request on keys or timers. Clients branch on the
-// code and may read the reason. The detail is human-readable.
+// code and may read the reason. The detail is human-readable. Its JSON is the body of the response.
 type RejectionError struct {
-	Code   string // the member "error" of the response, such as kv_bad_request
-	Reason string // a more specific cause; may be empty
-	Detail string // what is wrong, and what is allowed
+	Code   string `json:"error"`            // such as kv_bad_request
+	Reason string `json:"reason,omitempty"` // a more specific cause
+	Detail string `json:"detail,omitempty"` // what is wrong, and what is allowed
 	// RetryAfter is when the request may be sent again; the header carries whole
 	// seconds, rounded up. Zero leaves it out.
-	RetryAfter time.Duration
+	RetryAfter time.Duration `json:"-"`
 	// Hint goes into the header x-queen-timers-hint, unless it is empty.
-	Hint string
+	Hint string `json:"-"`
 	// Cause is the underlying error, if any. It is not sent to the client.
-	Cause error
+	Cause error `json:"-"`
 }
 
 // Codes that keys and timers share.
@@ -45,20 +45,4 @@ func (r *RejectionError) RetrySeconds() int {
 		return 0
 	}
 	return int((r.RetryAfter + time.Second - 1) / time.Second)
-}
-
-// AppendRejection renders the response body for r. Reason and detail are left out
-// when they are empty.
-func AppendRejection(dst []byte, r *RejectionError) []byte {
-	dst = append(dst, `{"error":`...)
-	dst = AppendString(dst, r.Code)
-	if r.Reason != "" {
-		dst = append(dst, `,"reason":`...)
-		dst = AppendString(dst, r.Reason)
-	}
-	if r.Detail != "" {
-		dst = append(dst, `,"detail":`...)
-		dst = AppendString(dst, r.Detail)
-	}
-	return append(dst, '}')
 }

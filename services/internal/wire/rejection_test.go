@@ -1,6 +1,7 @@
 package wire_test
 
 import (
+	"io"
 	"math"
 	"testing"
 	"time"
@@ -21,7 +22,7 @@ func TestRejectionOmitsEmptyMembers(t *testing.T) {
 			`{"error":"feature_gated"}`, "feature_gated",
 		},
 		"a reason": {
-			wire.RejectionError{Code: "kv_unavailable", Reason: "kv_timeout"},
+			wire.RejectionError{Code: "kv_unavailable", Reason: "kv_timeout", RetryAfter: time.Second, Hint: "h", Cause: io.EOF},
 			`{"error":"kv_unavailable","reason":"kv_timeout"}`, "kv_unavailable: kv_timeout",
 		},
 		"a detail that needs escapes": {
@@ -31,7 +32,7 @@ func TestRejectionOmitsEmptyMembers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			require.JSONEq(t, tc.body, string(wire.AppendRejection(nil, &tc.rejection)))
+			require.JSONEq(t, tc.body, marshal(t, &tc.rejection))
 			require.EqualError(t, &tc.rejection, tc.text)
 		})
 	}

@@ -77,10 +77,3 @@ func appendOptional(dst []byte, s string) []byte {
 	}
 	return AppendString(dst, s)
 }
-
-func appendBool(dst []byte, v bool) []byte {
-	if v {
-		return append(dst, "true"...)
-	}
-	return append(dst, "false"...)
-}

@@ -10,12 +10,19 @@ import (
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
+func marshal(t *testing.T, response any) string {
+	t.Helper()
+	body, err := wire.Marshal(response)
+	require.NoError(t, err)
+	return string(body)
+}
+
 func TestExtendResultsAreRendered(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, `{"leaseId":"l","success":true,"renewed":2,"newExpiresAt":"T","expiresAt":"T","lease_expires_at":"T"}`,
-		string(wire.AppendExtendResult(nil, wire.ExtendResult{LeaseID: "l", Renewed: 2, ExpiresAt: "T"})))
+		marshal(t, wire.ExtendResult{LeaseID: "l", Renewed: 2, ExpiresAt: "T"}.Response()))
 	require.Equal(t, `{"leaseId":"l","success":false,"renewed":0,"newExpiresAt":null,"expiresAt":null,"lease_expires_at":null,"code":"lease_lost"}`,
-		string(wire.AppendExtendResult(nil, wire.ExtendResult{LeaseID: "l"})))
+		marshal(t, wire.ExtendResult{LeaseID: "l"}.Response()))
 }
 
 func TestTransactionResponsesAreRendered(t *testing.T) {
@@ -40,9 +47,9 @@ func TestResultsOfRidersFollowTheOperations(t *testing.T) {
 	riders, n, err = wire.AppendRiderResults(riders, wire.RiderTimer, 3, []byte(` [{"ok": true, "type": "x", "opIndex": 7, "status": "scheduled"}] `))
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
-	const rest = `{"index":1,"type":"kv","opIndex":0,"op":"get","key":"k","found":false},` +
-		`{"index":2,"type":"kv","opIndex":1,"op":"put","value":{"index": 9},"applied":true,"version":9007199254740993},` +
-		`{"index":3,"type":"timer","opIndex":0,"ok":true,"status":"scheduled"}]}`
+	const rest = `{"found":false,"index":1,"key":"k","op":"get","opIndex":0,"type":"kv"},` +
+		`{"applied":true,"index":2,"op":"put","opIndex":1,"type":"kv","value":{"index": 9},"version":9007199254740993},` +
+		`{"index":3,"ok":true,"opIndex":0,"status":"scheduled","type":"timer"}]}`
 	require.Equal(t, `{"transactionId":"x","success":true,"results":[{"index":0,"type":"ack","success":true,"transactionId":"u","error":null,"dlq":false},`+rest,
 		string(wire.AppendTxResponse(nil, wire.TxResponse{TransactionID: "x", Success: true, Results: []wire.TxResult{{Op: wire.TxAck, TransactionID: "u"}}, Riders: riders})))
 	require.Equal(t, `{"transactionId":"x","success":true,"results":[`+rest,

@@ -28,8 +28,8 @@ type TxOp struct {
 type TxRequest struct {
 	Ops            []TxOp // request order
 	RequiredLeases []string
-	// KV and Timers are the arrays of operations on keys and timers, in the form of
-	// Operations.Array. An absent or empty array is nil.
+	// KV and Timers are the arrays of operations on keys and timers, in the form that
+	// ReadKVOperations returns. An absent or empty array is nil.
 	KV, Timers json.RawMessage
 	// Digests identify the request, if the database needs them to recognise a repeat. The front end sets them.
 	Digests []byte
@@ -194,8 +194,13 @@ func (f *Fields) OptionalUUID(name string) (id uuid.UUID, given bool) {
 func (p *Parser) leases(req *TxRequest) error {
 	return p.Array(func(i int) error {
 		p.At(i)
-		quoted, err := p.quoted()
-		if quoted == nil {
+		if kind := p.Next(); kind == 'n' {
+			return p.skip()
+		} else if kind != '"' {
+			return p.wrongKind("a string", kind)
+		}
+		quoted, err := p.Raw()
+		if err != nil {
 			return err
 		}
 		id, problem := nameOf(quoted, KindLease, "")
@@ -215,8 +220,8 @@ func (p *Parser) operations(into *json.RawMessage, set operationSet) error {
 		return p.wrongKind("an array of operations at the TOP LEVEL of the request", kind)
 	}
 	ops, err := set.read(p)
-	if err == nil && jsontext.Value(ops.Array[1:]).Kind() != ']' {
-		*into = ops.Array
+	if err == nil && jsontext.Value(ops[1:]).Kind() != ']' {
+		*into = ops
 	}
 	return err
 }

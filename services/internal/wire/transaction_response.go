@@ -1,12 +1,11 @@
 package wire
 
 import (
-	"bytes"
 	"encoding/json"
-	"fmt"
+	"errors"
+	"slices"
 	"strconv"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"github.com/google/uuid"
 )
 
@@ -60,12 +59,12 @@ const (
 
 // AppendTxResponse renders the response to a transaction. The results form one flat array in
 // request order: the operations, with one result per push item, then the kv array, then the timers
-// Array. The "index" of a result is its position in the flat array.
+// array. The "index" of a result is its position in the flat array.
 func AppendTxResponse(dst []byte, r TxResponse) []byte {
 	dst = append(dst, `{"transactionId":`...)
 	dst = AppendString(dst, r.TransactionID)
 	dst = append(dst, `,"success":`...)
-	dst = appendBool(dst, r.Success)
+	dst = strconv.AppendBool(dst, r.Success)
 	if !r.Success {
 		dst = appendTxFailure(dst, &r)
 	}
@@ -118,7 +117,7 @@ func appendTxResult(dst []byte, i int, r *TxResult) []byte {
 		dst = append(dst, `,"type":"ack","success":true,"transactionId":`...)
 		dst = AppendString(dst, r.TransactionID)
 		dst = append(dst, `,"error":null,"dlq":`...)
-		dst = appendBool(dst, r.DLQ)
+		dst = strconv.AppendBool(dst, r.DLQ)
 		if r.Unapplied {
 			dst = append(dst, unappliedMember...)
 		}
@@ -144,68 +143,23 @@ const (
 
 // AppendRiderResults renders the results of key or timer operations. results is an array with one
 // object per operation. Each object keeps its members and gains "index" (its position in the flat
-// Array, starting at first), "type" and "opIndex" (its position in results). n is the number of
+// array, starting at first), "type" and "opIndex" (its position in results). n is the number of
 // results.
 func AppendRiderResults(dst []byte, kind string, first int, results json.RawMessage) (out []byte, n int, err error) {
-	dec := jsontext.NewDecoder(bytes.NewBuffer(results), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	if dec.PeekKind() != '[' {
-		return dst, 0, fmt.Errorf("results of type %s are not an array", kind)
-	}
-	if _, err := dec.ReadToken(); err != nil {
+	var objects []map[string]json.RawMessage
+	if err := json.Unmarshal(results, &objects); err != nil {
 		return dst, 0, err
 	}
-	for ; dec.PeekKind() == '{'; n++ {
-		if n > 0 || len(dst) > 0 {
+	if objects == nil || slices.ContainsFunc(objects, func(o map[string]json.RawMessage) bool { return o == nil }) {
+		return dst, 0, errors.New("null in place of an array of objects")
+	}
+	for i, object := range objects {
+		object["index"], object["opIndex"] = []byte(strconv.Itoa(first+i)), []byte(strconv.Itoa(i))
+		object["type"] = AppendString(nil, kind)
+		if len(dst) > 0 {
 			dst = append(dst, ',')
 		}
-		if dst, err = appendRiderResult(dst, dec, kind, first+n, n); err != nil {
-			return dst, n, err
-		}
+		dst = AppendObject(dst, object)
 	}
-	if dec.PeekKind() != ']' {
-		return dst, n, fmt.Errorf("result %d of type %s is not an object", n, kind)
-	}
-	return dst, n, nil
-}
-
-func appendRiderResult(dst []byte, dec *jsontext.Decoder, kind string, index, opIndex int) ([]byte, error) {
-	if _, err := dec.ReadToken(); err != nil {
-		return dst, err
-	}
-	dst = append(dst, `{"index":`...)
-	dst = strconv.AppendInt(dst, int64(index), 10)
-	dst = append(dst, `,"type":"`...)
-	dst = append(dst, kind...)
-	dst = append(dst, `","opIndex":`...)
-	dst = strconv.AppendInt(dst, int64(opIndex), 10)
-	for dec.PeekKind() == '"' {
-		start := len(dst)
-		key, err := dec.ReadValue()
-		if err != nil {
-			return dst, err
-		}
-		own := isPositionMember(unquoteKey(key))
-		dst = append(append(append(dst, ','), key...), ':')
-		value, err := dec.ReadValue()
-		if err != nil {
-			return dst, err
-		}
-		dst = append(dst, value...)
-		if own {
-			dst = dst[:start]
-		}
-	}
-	if _, err := dec.ReadToken(); err != nil {
-		return dst, err
-	}
-	return append(dst, '}'), nil
-}
-
-// isPositionMember reports whether key is one of the members that appendRiderResult writes itself.
-func isPositionMember(key []byte) bool {
-	switch string(key) {
-	case "index", "type", "opIndex":
-		return true
-	}
-	return false
+	return dst, len(objects), nil
 }

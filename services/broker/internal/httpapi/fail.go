@@ -115,7 +115,7 @@ func (c *Exchange) reject(status int, r *wire.RejectionError) {
 	if r.Hint != "" {
 		c.Response().Header().Set(headerTimersHint, r.Hint)
 	}
-	_ = c.Respond(status, wire.AppendRejection(nil, r))
+	_ = c.RespondValue(status, r)
 }
 
 // SetRetryAfter sets Retry-After if the rejected request may be retried.

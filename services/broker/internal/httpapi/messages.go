@@ -126,7 +126,7 @@ func (a *API) extend(c *Exchange) error {
 	if err != nil {
 		return err
 	}
-	return c.Respond(http.StatusOK, wire.AppendExtendResult(nil, result))
+	return c.RespondValue(http.StatusOK, result.Response())
 }
 
 // checkLeases handles POST /api/v1/leases/check.

@@ -67,13 +67,13 @@ func (a *Routes) kvBatch(c *httpapi.Exchange) error {
 		return err
 	}
 	c.Warn(warnings)
-	if err := c.Call.CheckKeyOperations(ops.Array); err != nil {
+	if err := c.Call.CheckKeyOperations(ops); err != nil {
 		return err
 	}
-	if err := c.Call.Response.ReserveForKeys(c.Ctx(), ops.Array); err != nil {
+	if err := c.Call.Response.ReserveForKeys(c.Ctx(), ops); err != nil {
 		return err
 	}
-	outcome, err := a.Keys.Apply(c.Ctx(), c.Call.Tenant, ops.Array)
+	outcome, err := a.Keys.Apply(c.Ctx(), c.Call.Tenant, ops)
 	if err != nil {
 		return err
 	}

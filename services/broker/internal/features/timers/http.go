@@ -95,10 +95,10 @@ func (a *Routes) applyTimers(c *httpapi.Exchange) error {
 		return rejectTimers(reasonBadQuery, "%s", problem)
 	}
 	c.Warn(warnings)
-	if err := c.Call.CheckTimerOperations(ops.Array); err != nil {
+	if err := c.Call.CheckTimerOperations(ops); err != nil {
 		return err
 	}
-	results, err := a.Timers.Apply(c.Ctx(), c.Call.Tenant, c.Call.Subject, ops.Array)
+	results, err := a.Timers.Apply(c.Ctx(), c.Call.Tenant, c.Call.Subject, ops)
 	if err != nil {
 		return err
 	}
