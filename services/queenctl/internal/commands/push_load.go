@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -115,23 +114,15 @@ func (a *app) loadFile(ctx context.Context, queue string, flags *loadFlags) erro
 	}
 	progress := a.out.Progress(loadProgressLabel)
 	defer progress.Stop()
-	counter := &countingReader{reader: file}
-	var size int64
-	if opened, ok := file.(*os.File); ok {
-		if info, err := opened.Stat(); err == nil {
-			size = info.Size()
-		}
-	}
 	flags.options.Runs = &load.Runs{File: regularFile(flags.file), Restart: flags.restart}
 	if cache, err := os.UserCacheDir(); err == nil {
 		flags.options.Runs.Dir = filepath.Join(cache, "queenctl", "push")
 	}
 	options.Warnf = a.out.Warnf
-	reader := input.NewReader(counter, options)
+	reader := input.NewReader(file, options)
 	var records, arrays int
 	stop, err := a.load(ctx, queue, flags, func() (input.Record, error) {
 		record, err := reader.Next()
-		progress.SetFraction(max(counter.read-int64(reader.Buffered()), 0), size)
 		if err == nil {
 			if records++; record.Data[0] == '[' {
 				arrays++
@@ -216,16 +207,4 @@ func continuation(stop *load.StopError, dryRun bool) string {
 		return advice + " the command again with " + flag
 	}
 	return advice + " the same command again to go on without duplicates; after the queue's dedup window, add " + flag
-}
-
-// countingReader counts the bytes that have been read.
-type countingReader struct {
-	reader io.Reader
-	read   int64
-}
-
-func (r *countingReader) Read(p []byte) (int, error) {
-	n, err := r.reader.Read(p)
-	r.read += int64(n)
-	return n, err
 }

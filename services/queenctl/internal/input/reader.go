@@ -122,7 +122,7 @@ func (r *Reader) Next() (record Record, err error) {
 	if err == nil && r.text.damaged == 0 { // no record can be read under a damaged header
 		record, err = r.next()
 	}
-	if err != nil && r.text.err != nil && !errors.Is(r.text.err, io.EOF) && r.Buffered() == 0 {
+	if err != nil && r.text.err != nil && !errors.Is(r.text.err, io.EOF) && r.text.text.Buffered() == 0 {
 		err = r.text.err // a failed read would otherwise pass for input that is cut off
 	}
 	if _, located := errors.AsType[*LineError](err); err != nil && !located && !errors.Is(err, io.EOF) {
@@ -143,9 +143,6 @@ func (r *Reader) damagedRecord(record Record, err error) *LineError {
 	r.text.damaged = 0
 	return damaged
 }
-
-// Buffered returns the size of the text that has been read ahead of the last record. Call it only after Next.
-func (r *Reader) Buffered() int { return r.text.text.Buffered() }
 
 // start chooses the format.
 func (r *Reader) start() (err error) {

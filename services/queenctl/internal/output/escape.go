@@ -18,8 +18,8 @@ func unsafe(r rune) bool {
 // line breaks and tabs, and invalid UTF-8 with escapes such as \n, \x1b and \u202e.
 func Escape(text string) string { return escape(text, "") }
 
-// EscapeLines is Escape for text of several lines. It keeps line feeds and tabs.
-func EscapeLines(text string) string { return escape(text, "\n\t") }
+// escapeLines is Escape for text of several lines. It keeps line feeds and tabs.
+func escapeLines(text string) string { return escape(text, "\n\t") }
 
 func escape(text, keep string) string {
 	if utf8.ValidString(text) && !strings.ContainsFunc(text, unsafe) {

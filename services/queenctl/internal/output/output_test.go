@@ -156,7 +156,7 @@ func TestUnits(t *testing.T) {
 
 func TestProgressIsShownOnlyOnATerminal(t *testing.T) {
 	for options, want := range map[Options]string{
-		{ErrTerminal: true}:              clearLine + "10 sent, 40/s, 25%" + clearLine,
+		{ErrTerminal: true}:              clearLine + "10 sent, 40/s" + clearLine,
 		{ErrTerminal: true, Quiet: true}: "",
 		{}:                               "",
 	} {
@@ -164,7 +164,6 @@ func TestProgressIsShownOnlyOnATerminal(t *testing.T) {
 			p, _, stderr := newPrinter(t, options)
 			progress := p.Progress("sent")
 			progress.Add(10)
-			progress.SetFraction(1, 4)
 			time.Sleep(progressInterval * 3 / 2)
 			progress.Stop()
 			progress.Stop()

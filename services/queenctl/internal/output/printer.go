@@ -173,7 +173,7 @@ func (p *Printer) Summary(v any, format string, args ...any) error {
 
 // Printf prints text in every format. It escapes control characters other than line feeds and tabs.
 func (p *Printer) Printf(format string, args ...any) error {
-	return p.write([]byte(EscapeLines(fmt.Sprintf(format, args...))))
+	return p.write([]byte(escapeLines(fmt.Sprintf(format, args...))))
 }
 
 // Notef prints a line on standard error, unless -q is set.
@@ -229,7 +229,7 @@ func (p *Printer) rawLine(v Value) []byte {
 	case v.Type != gjson.String:
 		return jsonLine(v)
 	case p.options.Terminal:
-		return []byte(EscapeLines(v.Str) + "\n")
+		return []byte(escapeLines(v.Str) + "\n")
 	}
 	return []byte(v.Str + "\n")
 }

@@ -17,9 +17,9 @@ const (
 // Progress shows a count and its rate on standard error, if that is a terminal and -q is not set.
 // It is safe for concurrent use.
 type Progress struct {
-	count, done, total atomic.Int64
-	printer            *Printer
-	timer              *time.Timer // nil once stopped; protected by printer.mu
+	count   atomic.Int64
+	printer *Printer
+	timer   *time.Timer // nil once stopped; protected by printer.mu
 }
 
 // Progress starts a line such as "1200 messages pushed, 400/s", where label is "messages pushed".
@@ -46,12 +46,6 @@ func (p *Printer) Progress(label string) *Progress {
 // Add raises the count.
 func (p *Progress) Add(n int) { p.count.Add(int64(n)) }
 
-// SetFraction adds a percentage to the line. done and total may have any unit, such as bytes.
-func (p *Progress) SetFraction(done, total int64) {
-	p.done.Store(done)
-	p.total.Store(total)
-}
-
 // Stop removes the line. It may be called more than once.
 func (p *Progress) Stop() {
 	p.printer.mu.Lock()
@@ -62,11 +56,7 @@ func (p *Progress) Stop() {
 
 func (p *Progress) line(label string, elapsed time.Duration) string {
 	count := p.count.Load()
-	line := fmt.Sprintf("%d %s, %.0f/s", count, Escape(label), float64(count)/elapsed.Seconds())
-	if total := p.total.Load(); total > 0 {
-		line += fmt.Sprintf(", %d%%", min(100, 100*p.done.Load()/total))
-	}
-	return line
+	return fmt.Sprintf("%d %s, %.0f/s", count, Escape(label), float64(count)/elapsed.Seconds())
 }
 
 // clearProgress makes room for other output. The caller holds mu.
