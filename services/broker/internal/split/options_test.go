@@ -31,7 +31,7 @@ func TestWrongArguments(t *testing.T) {
 		"--timeout 0s":                              "a positive duration",
 		"--max-lag 5":                               "a positive duration",
 		"--abandon --to " + url + ",/nonexistent":   "one host",
-		"--abandon --to " + url + "&sslmode=prefer": "--to: only an sslmode",
+		"--abandon --to " + url + "&sslmode=prefer": "--to: as sslmode only disable",
 		"--abandon --from password=s3cret":          "--from: only a URL that begins with postgres:// or",
 		url:                                         "unexpected argument",
 		"password=s3cret":                           "unexpected argument",
