@@ -3,6 +3,7 @@ package config_test
 import (
 	"bytes"
 	"log/slog"
+	"os"
 	"strings"
 	"testing"
 
@@ -34,7 +35,8 @@ func TestOtherProgramsSettingsForTheDatabaseGetAWarning(t *testing.T) {
 		"PG_HOST":          "PGHOST POSTGRES_HOST DB_HOST DATABASE_HOST pg_host PG_HSOT",
 		"PG_PORT":          "PGPORT POSTGRES_PORT DB_PORT",
 		"PG_USER":          "PGUSER POSTGRES_USER",
-		"PG_PASSWORD":      "PGPASSWORD PG_PASWORD POSTGRES_PASSWORD",
+		"PG_PASSWORD":      "PGPASSWORD PG_PASWORD POSTGRES_PASSWORD DB_PASS",
+		"PG_USE_SSL":       "DB_SSL",
 		"PG_PASSWORD_FILE": "POSTGRES_PASSWORD_FILE",
 		"PG_DATABASE":      "PGDATABASE",
 		"PGSSLMODE":        "DATABASE_SSLMODE",
@@ -44,7 +46,7 @@ func TestOtherProgramsSettingsForTheDatabaseGetAWarning(t *testing.T) {
 			require.Equal(t, []string{notRead + name + " did_you_mean=" + read}, warnings(t, []string{name + "=sesame"}, &pgdb.Config{}))
 		}
 	}
-	for name := range strings.FieldsSeq("PGOPTIONS PGTZ PGSERVICE PGPASSFILE DB_DSN DB_NAME DB_SSL QUEEN_DATABASE_URL") {
+	for name := range strings.FieldsSeq("PGOPTIONS PGTZ PGSERVICE PGPASSFILE DB_DSN DB_NAME QUEEN_DATABASE_URL") {
 		require.Equal(t, []string{notRead + name}, warnings(t, []string{name + "=sesame"}, &pgdb.Config{}))
 	}
 }
@@ -60,7 +62,7 @@ func TestOtherVariablesGetNoWarning(t *testing.T) {
 func TestCarriageReturnStaysOnlyInASecret(t *testing.T) {
 	configtest.Environment(t, nil, "PG_URL", "\r", "PG_HOST", "db\r", "PG_PORT", "6543\r", "PG_USER", "me\r", "PG_DB", "mine\r",
 		"PG_USE_SSL", "on\r", "PG_SSL_ROOT_CERT", "\r", "DB_POOL_SIZE", "\r")
-	for _, password := range []string{"sesame\r", "sesame\n"} {
+	for password, ending := range map[string]string{"sesame\r": "carriage return (CR)", "sesame\n": "line feed (LF)"} {
 		t.Setenv("PG_PASSWORD", password)
 		var c pgdb.Config
 		require.NoError(t, config.Load(&c))
@@ -68,6 +70,8 @@ func TestCarriageReturnStaysOnlyInASecret(t *testing.T) {
 			Host: "db", Port: 6543, User: "me", Password: config.Secret(password), Database: "mine",
 			UseSSL: true, SSLVerify: true, PoolSize: 40, StatementTimeout: 30000,
 		}, c)
+		require.Equal(t, []string{`"secret ends in a line break, which is kept as a part of it" variable=PG_PASSWORD reason="` + ending + `"`},
+			warnings(t, os.Environ(), &c))
 	}
 }
 
@@ -76,4 +80,5 @@ func TestURLLosesItsCarriageReturn(t *testing.T) {
 	var c pgdb.Config
 	require.NoError(t, config.Load(&c))
 	require.Equal(t, "mine", c.Database)
+	require.Empty(t, warnings(t, os.Environ(), &c))
 }

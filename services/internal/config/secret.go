@@ -1,8 +1,12 @@
 package config
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
+	"strings"
+
+	"github.com/queenmq/queen/services/internal/logging"
 )
 
 // Secret is a string that is masked when formatted, logged or encoded. The output shows only
@@ -29,4 +33,18 @@ func mask(s string) string {
 		return "<unset>"
 	}
 	return fmt.Sprintf("<set:%d chars>", len([]rune(s)))
+}
+
+// warnLineBreak reports a secret that ends in a line break, as one from echo or from a file saved on Windows does. It is not
+// trimmed, because the character may belong to it, and nothing else would show why a login or a token fails.
+func (f field) warnLineBreak(ctx context.Context, log *slog.Logger) {
+	if value := f.value.String(); f.secret && strings.TrimRight(value, "\r\n") != value {
+		variable, _ := f.source()
+		ending := "line feed (LF)"
+		if strings.HasSuffix(strings.TrimRight(value, "\n"), "\r") {
+			ending = "carriage return (CR)"
+		}
+		log.WarnContext(ctx, "secret ends in a line break, which is kept as a part of it",
+			slog.String(logging.KeyVariable, variable), slog.String(logging.KeyReason, ending))
+	}
 }

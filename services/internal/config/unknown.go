@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -52,8 +53,8 @@ func unread(environ []string, known map[string]field) map[string]string {
 }
 
 // WarnUnknown warns about likely mistakes in environ: QUEEN_* variables that no spec reads, other
-// programs' settings for a database (DATABASE_URL, PGHOST), and numbers beyond a floor or a ceiling.
-// It logs no other value.
+// programs' settings for a database (DATABASE_URL, PGHOST), secrets that end in a line break, and numbers
+// beyond a floor or a ceiling. It logs no other value.
 func WarnUnknown(ctx context.Context, log *slog.Logger, environ []string, specs ...any) {
 	known := knownVariables(specs)
 	values := unread(environ, known)
@@ -63,14 +64,29 @@ func WarnUnknown(ctx context.Context, log *slog.Logger, environ []string, specs 
 			continue
 		}
 		attrs := []slog.Attr{slog.String(logging.KeyVariable, name)}
-		if hint := cmp.Or(nearest(databaseName.ReplaceAllString(name, "PG_"), known, 1), nearest(name, known, maxTypoDistance)); hint != "" {
+		if hint := suggest(name, known); hint != "" {
 			attrs = append(attrs, slog.String(logging.KeyDidYouMean, hint))
 		}
 		log.LogAttrs(ctx, slog.LevelWarn, "environment variable is not read", attrs...)
 	}
 	for _, f := range allFields(specs) {
+		f.warnLineBreak(ctx, log)
 		f.warnAdjusted(ctx, log)
 	}
+}
+
+// suggest returns the known variable that an unread one may stand for, or "".
+func suggest(name string, known map[string]field) string {
+	ours := databaseName.ReplaceAllString(name, "PG_")
+	if hint := cmp.Or(nearest(ours, known, 1), nearest(name, known, maxTypoDistance)); hint != "" {
+		return hint
+	}
+	// Other programs shorten the name of a setting, as in DB_PASS.
+	longer := maps.Clone(known)
+	maps.DeleteFunc(longer, func(candidate string, _ field) bool {
+		return !strings.HasPrefix(candidate, "PG_") || !strings.Contains(candidate, strings.TrimPrefix(ours, "PG_"))
+	})
+	return nearest(ours, longer, math.MaxInt8)
 }
 
 // isServiceLink recognises the variables that Kubernetes injects for each Service in the namespace,

@@ -24,7 +24,7 @@ func strayVariables() []string {
 
 func requireStrayWarnings(t *testing.T, log string) {
 	t.Helper()
-	for _, want := range []string{"DATABASE_URL.*PG_URL", `PG_PASS\b`, "DB_SSL", "OTEL_RESOURCE_ATTRIBUTES", "OTEL_SDK_DISABLED"} {
+	for _, want := range []string{"DATABASE_URL.*PG_URL", `PG_PASS\b.*PG_PASSWORD`, "DB_SSL.*PG_USE_SSL", "OTEL_RESOURCE_ATTRIBUTES", "OTEL_SDK_DISABLED"} {
 		require.Regexp(t, "WARN.*"+want, log)
 	}
 	require.NotContains(t, log, "sesame")
@@ -48,6 +48,7 @@ func TestStrayVariablesAreReportedAndDoNotStopTheBoot(t *testing.T) {
 		ended = run(t, b.DB, noDatabase)
 		require.Equal(t, 1, ended.Code)
 		require.Regexp(t, `PostgreSQL at 127\.0\.0\.1:\d+ did not answer`, ended.Stderr)
+		require.Regexp(t, "WARN.*PG_PASSWORD.*carriage return", ended.Stderr)
 		requireStrayWarnings(t, ended.Stderr)
 	}
 }
