@@ -4,7 +4,7 @@
 -- Locks: none.
 
 -- Returns the offset that no ack may reach, or NULL if there is none: that of a halted message, or of one
--- that is given up and not yet a dead letter. Such a cursor has no lease, so positional acks need no check.
+-- that is given up and not yet a dead letter. Such a cursor has no lease, so acks by offset need no check.
 CREATE OR REPLACE FUNCTION queen.log_stopped_at_v1(c queen.log_consumers)
 RETURNS BIGINT
 LANGUAGE sql IMMUTABLE

@@ -2,6 +2,7 @@ package procedures_test
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"testing"
 	"time"
@@ -67,6 +68,29 @@ func TestPositionalAckRejects(t *testing.T) {
 	out, err = b.ackByName(t.Context(), uuid.New(), "q", "p", group, "", 4, true, 1)
 	rejected("partition not found", out, err)
 	require.Equal(t, ackState{}, b.state(pid, group))
+}
+
+// The leased batch has the offsets 2 to 4, because retention deleted 1 before the pop. The message at 4 has used two retries.
+func TestEveryWayToAckAPartOfABatchLeavesTheSameCursor(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	pid := b.partition()
+	leased := ackState{Committed: 2, BatchEnd: new(int64(4)), Worker: new("w"), Retries: 2, AttemptOffset: new(int64(2)), Attempts: 2, Consumed: 11}
+	released := leased
+	released.BatchEnd, released.Worker = nil, nil
+	for call, want := range map[string]ackState{
+		`queen.ack($1, 'g', 'w', 2)`: leased,
+		fmt.Sprintf(`queen.log_ack_by_hash_v1($1, 'g', 'w', ARRAY['\x%x'::bytea], NULL)`, hash(2)): leased,
+		`queen.streams_ack_v2($1, 'g', 'w', '{"count": 1}', FALSE, FALSE, 0)`:                      leased,
+		`queen.streams_ack_v2($1, 'g', 'w', '{"offset": 2}', TRUE, FALSE, 0)`:                      released,
+		`queen.log_ack_at_v1($1, 'g', 'w', 2, TRUE, 1)`:                                            released,
+	} {
+		b.Exec(`DELETE FROM queen.log_consumers`)
+		b.leased(pid, "g", "w", 0, 4)
+		b.Exec(`UPDATE queen.log_consumers SET attempt_offset = 2, batch_retry_count = 2, retry_counts = '{"4": 2}'`)
+		b.Exec(`SELECT `+call, pid)
+		require.Equal(t, want, b.state(pid, "g"), call)
+	}
 }
 
 // An ack keeps lease_acquired_at, because the queue details report it.
