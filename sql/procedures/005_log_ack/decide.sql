@@ -73,6 +73,7 @@ DECLARE
     v_end         BOOLEAN;
     v_new         BIGINT;
     v_delta       BIGINT;
+    v_consumed    BIGINT;
     v_skipped     BIGINT;
     v_result      pg_catalog.jsonb := '{}';
 BEGIN
@@ -144,6 +145,7 @@ BEGIN
         ) AS i;
     END IF;
     v_delta := greatest(v_new - c.committed, 0);
+    v_consumed := COALESCE(p_count, greatest(v_new - v_first + 1, 0));
 
     -- Decide what happens to the leased batch.
     IF c.batch_end IS NOT NULL THEN
@@ -188,6 +190,7 @@ BEGIN
     ELSIF v_action = 'drop' THEN
         c.gaps := queen.log_gaps_after_v1(c.gaps, v_new, v_signal_off);
         v_new := v_signal_off;
+        v_consumed := v_consumed + 1;
     END IF;
     IF v_action IN ('count_retry', 'release') THEN
         v_delay := CASE WHEN v_signal = 'failed' THEN queen.log_failure_delay_v1(v_queue, c.consumer_group, v_retries, p_delays[v_head]) ELSE p_delays[v_head] END;
@@ -232,8 +235,7 @@ BEGIN
         UPDATE queen.log_consumers AS l
         SET committed = v_new,
             -- log_dlq_head_v3 counts a dead letter, and what its lease has skipped.
-            total_consumed = c.total_consumed + COALESCE(p_count, greatest(v_new - v_first + 1, 0))
-                + CASE WHEN v_action <> 'dead_letter' THEN COALESCE(v_skipped, 0) ELSE 0 END,
+            total_consumed = c.total_consumed + v_consumed + CASE WHEN v_action <> 'dead_letter' THEN COALESCE(v_skipped, 0) ELSE 0 END,
             skipped = CASE WHEN v_action = 'drop' THEN queen.log_skipped_after_v1(l.skipped, v_new - 1, v_new, 'dropped') ELSE l.skipped END,
             worker_id = CASE WHEN NOT v_end THEN c.worker_id END,
             batch_end = CASE WHEN NOT v_end THEN c.batch_end END,

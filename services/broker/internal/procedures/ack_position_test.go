@@ -93,6 +93,17 @@ func TestEveryWayToAckAPartOfABatchLeavesTheSameCursor(t *testing.T) {
 	}
 }
 
+func TestADroppedMessageCountsAsConsumedLikeADeadLetter(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	pid := b.partition()
+	b.configure("q", `{"retryLimit": 0, "deadLetterQueue": false, "dlqAfterMaxRetries": false}`, true)
+	b.leased(pid, group, "w", 0, 4)
+	_, err := b.ackByHash(t.Context(), pid, group, "w", hashes(3), statuses(failed))
+	require.NoError(t, err)
+	require.Equal(t, free(3, 11, 0), b.state(pid, group), "the messages before it were not acknowledged")
+}
+
 // An ack keeps lease_acquired_at, because the queue details report it.
 func TestAcksKeepTheTimeOfTheLease(t *testing.T) {
 	t.Parallel()
