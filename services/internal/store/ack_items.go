@@ -108,6 +108,8 @@ func (s *Store) AckItems(ctx context.Context, a AckItems, wait time.Duration) (A
 type LateFailures struct {
 	// Offsets is aligned with the items, or nil. It has those of the messages that were completed implicitly.
 	Offsets []*int64 `json:"offsets"`
+	// Stored says that an item already is a dead letter for such a failure, under the lease that the cursor still has.
+	Stored bool `json:"stored"`
 	// Purged is a range that the caller must search itself for the items that have NoOffset.
 	Purged OffsetRange `json:"purged"`
 }

@@ -83,6 +83,19 @@ func TestTransactionThatALaterAckHasOvertakenLeavesADeadLetter(t *testing.T) {
 	require.Equal(t, p.IDs()[:1], deadLetterIDs(t, b, q))
 }
 
+// already_committed would tell a client that has lost the first response that its output is stored.
+func TestRepeatOfAnOvertakenTransactionIsNotReportedAsCommitted(t *testing.T) {
+	t.Parallel()
+	b, q, p := leased(t, 3, "")
+	send := func(n int) object { return transact(t, b, completing(p.Messages[n], pushing(q+"-to", n))) }
+	requireCommitted(t, send(1))
+	for range 2 {
+		require.Equal(t, "lease_lost", send(0)["code"])
+		require.Equal(t, "already_committed", send(1)["code"])
+	}
+	require.Equal(t, p.IDs()[:1], deadLetterIDs(t, b, q))
+}
+
 func TestLateFailureOutlastsTheRollbackOfItsTransaction(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 4, "")
@@ -119,6 +132,7 @@ func TestStreamCycleThatALaterOneHasOvertakenLeavesADeadLetter(t *testing.T) {
 	require.Empty(t, deadLetterIDs(t, s.b, s.source))
 
 	require.Equal(t, "lease_lost", cycle(2, 1, "completed", "c").AckCode)
+	require.Equal(t, "lease_lost", cycle(2, 1, "completed", "c").AckCode, "a repeat")
 	require.True(t, cycle(3, 1, "failed").Success)
 	require.ElementsMatch(t, p.IDs()[2:4], deadLetterIDs(t, s.b, s.source))
 	require.Equal(t, p.IDs()[5:], s.pop(t, "6").IDs())

@@ -6,7 +6,8 @@
 -- Takes the items of such an ack, whose p_offsets are negative where they have none. "offsets" has for each item the offset
 -- of its message if that was completed implicitly, and otherwise null. The caller stores those as dead letters, and checks
 -- their ids, which the sidecar may no longer have. If "purged" is not empty, the caller searches the segments of that range
--- for the items without an offset, and calls again with what it has found.
+-- for the items without an offset, and calls again with what it has found. "stored" is TRUE if an item is already such a dead letter
+-- of the lease p_worker, as when a request is repeated.
 --
 -- A message that is still ahead of the cursor will be delivered again, once nothing else can pass it: an ack without a
 -- lease id while the expired lease is still there, or the skip of a later message at which the partition is held up.
@@ -26,6 +27,7 @@ DECLARE
     v_start    BIGINT := (SELECT p.txns_start FROM queen.log_partitions AS p WHERE p.id = p_partition_id);
     v_first    BIGINT;
     v_passed   INT8MULTIRANGE;
+    v_stored   INT8MULTIRANGE;
     v_wanted   INT8MULTIRANGE;
     v_range    INT8RANGE;
     v_offs     BIGINT[];
@@ -34,7 +36,10 @@ BEGIN
     SELECT * INTO c FROM queen.log_consumer_of_v1(p_partition_id, p_group);
     v_passed := queen.log_implicit_acks_v1(c, p_worker);
     v_first := greatest(c.committed + 1, c.attempt_offset);
-    v_wanted := v_passed + int8multirange(int8range(v_first, greatest(v_first, CASE
+    -- Any other dead letter would have ended the lease.
+    SELECT COALESCE(range_agg(int8range((e ->> 0)::BIGINT, (e ->> 1)::BIGINT, '[]') * int8range(c.attempt_offset, NULL)), '{}') INTO v_stored
+    FROM jsonb_array_elements(c.skipped) AS e WHERE e ->> 2 = 'dead_letter' AND c.worker_id = p_worker;
+    v_wanted := v_passed + v_stored + int8multirange(int8range(v_first, greatest(v_first, CASE
         WHEN c.worker_id = p_worker AND c.lease_expires_at < clock_timestamp() AND c.conflated IS NOT TRUE THEN c.batch_end
         WHEN (c.retry_at IS NOT NULL OR c.halted_offset IS NOT NULL) AND c.conflated IS NOT TRUE
              AND (p_worker = '' OR hashtext(p_worker) = c.superseded[1]) THEN COALESCE(c.halted_offset, c.failed_offset) END)));
@@ -52,7 +57,7 @@ BEGIN
              WITH ORDINALITY AS u (off, given, found, ord);
     END LOOP;
 
-    SELECT min(o) INTO v_ahead FROM unnest(v_offs) AS o WHERE o <@ (v_wanted - v_passed);
+    SELECT min(o) INTO v_ahead FROM unnest(v_offs) AS o WHERE o <@ (v_wanted - v_passed - v_stored);
     IF v_ahead IS NOT NULL AND c.batch_end IS NOT NULL THEN
         UPDATE queen.log_consumers AS l SET batch_end = v_ahead
         WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group AND l.worker_id = p_worker
@@ -72,6 +77,7 @@ BEGIN
     v_range := range_merge(v_wanted * int8multirange(int8range(NULL, v_start)));
     RETURN jsonb_build_object(
         'offsets', (SELECT jsonb_agg(CASE WHEN u.off <@ v_passed THEN u.off END ORDER BY u.ord) FROM unnest(v_offs) WITH ORDINALITY AS u (off, ord)),
+        'stored', EXISTS (SELECT FROM unnest(v_offs) AS o WHERE o <@ v_stored),
         'purged', CASE WHEN NOT isempty(v_range) AND array_position(v_offs, NULL) IS NOT NULL THEN
             jsonb_build_object('from', greatest(lower(v_range), upper(v_range) - c_segments), 'to', upper(v_range)) END);
 END

@@ -24,16 +24,17 @@ const lateReason = "Reported as not completed after the ack of a later message"
 // TextOvertaken rejects a transaction or a stream cycle for which KeepFailed has stored a dead letter.
 const TextOvertaken = "invalid or expired lease: the ack of a later message had passed one of these, which is now a dead letter"
 
-// KeepFailed does that for the acks of a transaction or a stream cycle, and reports whether it has stored a dead letter.
+// KeepFailed does that for the acks of a transaction or a stream cycle, and reports whether one of their messages is such a
+// dead letter. A repeated request thus gets the same response, instead of one that says that it has committed.
 func (s *Service) KeepFailed(ctx context.Context, tenant uuid.UUID, items []wire.AckItem) (bool, error) {
 	results := make([]wire.AckResult, len(items))
-	err := s.keepFailed(ctx, tenant, items, results)
-	return slices.ContainsFunc(results, func(r wire.AckResult) bool { return r.DLQ }), err
+	repeated, err := s.keepFailed(ctx, tenant, items, results)
+	return repeated || slices.ContainsFunc(results, func(r wire.AckResult) bool { return r.DLQ }), err
 }
 
 // keepFailed corrects the results of the items that become dead letters. The results of those that it could not
-// examine get the error, so that their consumers repeat them.
-func (s *Service) keepFailed(ctx context.Context, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult) error {
+// examine get the error, so that their consumers repeat them. repeated says that an earlier request has stored one of them.
+func (s *Service) keepFailed(ctx context.Context, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult) (repeated bool, _ error) {
 	var late []wire.AckItem
 	var positions []int
 	for i := range items {
@@ -45,7 +46,7 @@ func (s *Service) keepFailed(ctx context.Context, tenant uuid.UUID, items []wire
 		}
 	}
 	if len(late) == 0 {
-		return nil
+		return false, nil
 	}
 	ctx = context.WithoutCancel(ctx)
 	deadline, unused := time.Now().Add(s.deadline), make([]wire.AckResult, len(late))
@@ -53,10 +54,12 @@ func (s *Service) keepFailed(ctx context.Context, tenant uuid.UUID, items []wire
 	for _, g := range groups {
 		if err == nil {
 			err = dbcall.WhileLocked(ctx, deadline, func(cursorWait time.Duration) error {
-				return s.keepGroup(ctx, deadline, cursorWait, g, late, func(i int) {
+				earlier, err := s.keepGroup(ctx, deadline, cursorWait, g, late, func(i int) {
 					r := &results[positions[i]]
 					r.Success, r.DLQ, r.Unapplied, r.Code, r.Error, r.Detail = true, true, false, "", "", ""
 				})
+				repeated = repeated || earlier
+				return err
 			})
 		}
 		for _, i := range g.items {
@@ -65,14 +68,16 @@ func (s *Service) keepFailed(ctx context.Context, tenant uuid.UUID, items []wire
 			}
 		}
 	}
-	return err
+	return repeated, err
 }
 
-// keepGroup calls stored with the position of each item that it has made a dead letter.
-func (s *Service) keepGroup(ctx context.Context, deadline time.Time, cursorWait time.Duration, g *group, items []wire.AckItem, stored func(i int)) error {
+// keepGroup calls stored with the position of each item that it has made a dead letter, and reports whether one already was.
+func (s *Service) keepGroup(
+	ctx context.Context, deadline time.Time, cursorWait time.Duration, g *group, items []wire.AckItem, stored func(i int),
+) (bool, error) {
 	release, err := s.Admission.Acquire(ctx, limits.ClassAck)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer release()
 	offsets := g.offsets
@@ -88,7 +93,7 @@ func (s *Service) keepGroup(ctx context.Context, deadline time.Time, cursorWait 
 		})
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
 	var messages []Poison
 	var positions []int
@@ -107,7 +112,7 @@ func (s *Service) keepGroup(ctx context.Context, deadline time.Time, cursorWait 
 			stored(positions[n])
 		}
 	})
-	return err
+	return found.Stored, err
 }
 
 // offsetsIn returns offsets with each missing one replaced by the last that has its hash in ids.

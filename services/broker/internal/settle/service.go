@@ -144,7 +144,7 @@ func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest
 		if err := s.forwardOrRun(ctx, tenant, req.Items, results, groups); err != nil {
 			return nil, err
 		}
-		_ = s.keepFailed(ctx, tenant, req.Items, results) // the error is in the results
+		_, _ = s.keepFailed(ctx, tenant, req.Items, results) // the error is in the results
 		err = unavailable(results, groups)
 	}
 	s.metrics.acknowledged(req.Items, results)
