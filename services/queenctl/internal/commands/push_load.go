@@ -166,6 +166,7 @@ func (a *app) load(ctx context.Context, queue string, flags *loadFlags, next fun
 	progress.Stop()
 	switch {
 	case stop == nil && counts.Queued+counts.Duplicate == 0:
+		a.hint("the input has no records")
 		return nil, errNothing
 	case !options.DryRun:
 		err = a.out.Summary(counts, "queued=%d duplicate=%d failed=%d", counts.Queued, counts.Duplicate, counts.Failed)

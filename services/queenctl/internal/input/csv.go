@@ -35,8 +35,9 @@ type csvReader struct {
 	buffer    bufio.Reader // for encoding/csv, which would allocate one for each row
 	trimSpace bool
 	header    row
-	// detected says that nothing but a delimiter in the first line has suggested so far that the text is CSV.
+	// detected says that nothing but a delimiter in the first line suggests that the text is CSV.
 	detected bool
+	hasRows  bool
 	// empty counts the rows without a value, of which firstEmpty is the first line.
 	empty, firstEmpty int
 	warnedOfName      bool
@@ -166,12 +167,16 @@ func (c *csvReader) next() (Record, error) {
 		if c.empty > 0 {
 			c.Warnf(`rows without a value are not pushed: %d, the first on line %d; to push one, write a field of it as ""`, c.empty, c.firstEmpty)
 		}
-		if c.detected {
+		switch {
+		case c.hasRows:
+		case c.detected:
 			err = &LineError{Line: c.header.line, Err: errors.New("not valid JSON, and no rows follow that would make it a header of CSV")}
+		case !slices.ContainsFunc(c.header.fields, valuePattern.MatchString): // checkHeader has warned of those
+			c.Warnf("line %d is read as the header, and no rows follow it", c.header.line)
 		}
 		return Record{}, err
 	}
-	c.detected = false
+	c.hasRows = true
 	// After a wrong quote in several lines, the start of the next row is unknown.
 	skippable := err == nil || errors.Is(err, errQuote) && c.text.line == r.line
 	var data []byte
@@ -222,14 +227,16 @@ func (c *csvReader) object(fields []string) ([]byte, error) {
 		var value any = fields[i]
 		switch {
 		case name == "" && hasText(fields[i]):
-			return nil, fmt.Errorf("column %d has a value, and no name in the header on line %d", i+1, c.header.line)
+			return nil, fmt.Errorf("column %d has a value, and no name in the header on line %d; name it, or remove the lines above the column names",
+				i+1, c.header.line)
 		case name == "":
 			continue
 		case slices.Contains(c.JSONColumns, name):
 			value = json.RawMessage(cmp.Or(strings.TrimSpace(fields[i]), "null"))
 		}
-		if err := cmp.Or(write(name, ':'), write(value, ',')); err != nil {
-			return nil, fmt.Errorf("column %q: %.40q is not valid JSON: %w", name, fields[i], errors.Unwrap(err))
+		if cmp.Or(write(name, ':'), write(value, ',')) != nil {
+			return nil, fmt.Errorf("column %q: %.40q is not valid JSON; write a number as -1234.5, with the digits 0 to 9 and no thousands "+
+				"separator, or do not declare the column as JSON", name, fields[i])
 		}
 	}
 	return append(data.Bytes()[:data.Len()-1], '}'), nil

@@ -9,6 +9,9 @@ import (
 	"strings"
 )
 
+// excerptBytes is how much text an error shows around a fault.
+const excerptBytes = 24
+
 // nextLine returns the next value of JSON Lines. An indented value may span lines, as jq prints it.
 func (r *Reader) nextLine() (Record, error) {
 	if err := r.text.skipBlankLines(); err != nil {
@@ -22,7 +25,11 @@ func (r *Reader) nextLine() (Record, error) {
 	if !r.text.atLineEnd() {
 		rest, _ = r.text.appendLine(rest) // the next record repeats an error
 	}
-	if rest = bytes.TrimSpace(rest); err == nil && len(rest) > 0 {
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		// The decoder has consumed nothing, and its message shows only one byte.
+		near := bytes.ToValidUTF8(rest[min(max(int(syntax.Offset)-excerptBytes/2, 0), len(rest)):], nil)
+		err = fmt.Errorf("near %.*q: %w", excerptBytes, bytes.TrimSpace(near), err)
+	} else if rest = bytes.TrimSpace(rest); err == nil && len(rest) > 0 {
 		err = fmt.Errorf("not valid JSON: %.20q follows the value", rest)
 	}
 	record, fault := r.jsonRecord(first, data, err)
@@ -85,7 +92,7 @@ func (r *Reader) jsonRecord(first int, data []byte, err error) (Record, *LineErr
 	_, syntax := errors.AsType[*json.SyntaxError](err)
 	switch {
 	case syntax:
-		err = fmt.Errorf("not valid JSON: %w", err)
+		err = fmt.Errorf("not valid JSON: %w; JSON has no NaN, Infinity, comments, trailing commas or Markdown fences", err)
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
 		err = errors.New("not valid JSON: the value is cut off")
 	case err != nil:

@@ -98,6 +98,10 @@ func TestAFaultNamesItsLine(t *testing.T) {
 		{text: inUTF16("\uFEFF1\n", true) + "\x00", before: 1, err: "line 2: the text is not valid UTF-16BE"},
 		{text: inUTF16("1\n2", false), err: "UTF-16 without a byte order mark"},
 		{text: inUTF16("a,b\n1,2", true), options: Options{Format: CSV}, err: "UTF-16 without a byte order mark"},
+		{text: "{}\n{\"id\":1,\"cents\":NaN}\n", before: 1, err: `line 2: not valid JSON: near ":1,\"cents\":NaN}"`},
+		{text: "{\"a\":1,}\n", err: "JSON has no NaN, Infinity, comments, trailing commas"},
+		{text: "{“a”:1}\n", err: `near "{“a”:1}"`},
+		{text: "a\n1\u00a0200\n", options: Options{JSONColumns: []string{"a"}}, err: `"1\u00a0200" is not valid JSON; write a number as`},
 		{text: "hello\nworld\n", err: "line 1: not valid JSON"},
 		{text: "// a, b\n[1,2]\n", err: "line 1: not valid JSON"},
 		{text: "hello, world\n", err: "line 1: not valid JSON"},
@@ -119,7 +123,7 @@ func TestAFaultNamesItsLine(t *testing.T) {
 		{text: "1,2\n3,4\n", err: "only numbers"},
 		{text: "a,b\na,b\n", options: Options{Format: CSV}, err: "line 2: the row repeats the header on line 1"},
 		{text: "a\n1\na\n", options: Options{Format: CSV}, before: 1, err: "line 3: the row repeats the header on line 1"},
-		{text: "Report,\n\na,b\n", err: "line 3: column 2 has a value, and no name"},
+		{text: "Report,\n\na,b\n", err: "line 3: column 2 has a value, and no name in the header on line 1; name it, or remove the lines above"},
 		{text: "Report\na;b\n", options: Options{Format: CSV}, err: "remove a title"},
 		{text: "# Exported\n# By\na,b\n", options: Options{Format: CSV}, err: "is not a header"},
 		{text: "a\n1\n1,5\n", options: Options{Delimiter: ';', JSONColumns: []string{"a"}}, before: 1, err: `line 3: column "a"`},
@@ -218,6 +222,7 @@ func readCSV(t *testing.T, text string) (records string, warnings []string) {
 func TestADoubtfulHeaderGetsOneWarning(t *testing.T) {
 	for text, want := range map[string]string{
 		"ann@example.com,Ann\nbob@example.com,Bob": `"ann@example.com" looks like a value`,
+		"id,event\n":                             "no rows follow it",
 		"Ann;12,50 €":                            `"12,50 €" looks like a value`,
 		"2026-01-02T03:04:05Z,paid\n,sent":       "looks like a value",
 		"Ann,paid\nBob,sent\nEve,paid\nJoe,paid": `line 3 is pushed, but its value "paid"`,
