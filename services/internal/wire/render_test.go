@@ -47,9 +47,9 @@ func TestResultsOfRidersFollowTheOperations(t *testing.T) {
 	riders, n, err = wire.AppendRiderResults(riders, wire.RiderTimer, 3, []byte(` [{"ok": true, "type": "x", "opIndex": 7, "status": "scheduled"}] `))
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
-	const rest = `{"found":false,"index":1,"key":"k","op":"get","opIndex":0,"type":"kv"},` +
-		`{"applied":true,"index":2,"op":"put","opIndex":1,"type":"kv","value":{"index": 9},"version":9007199254740993},` +
-		`{"index":3,"ok":true,"opIndex":0,"status":"scheduled","type":"timer"}]}`
+	const rest = `{"index":1,"type":"kv","opIndex":0,"found":false,"key":"k","op":"get"},` +
+		`{"index":2,"type":"kv","opIndex":1,"applied":true,"op":"put","value":{"index": 9},"version":9007199254740993},` +
+		`{"index":3,"type":"timer","opIndex":0,"ok":true,"status":"scheduled"}]}`
 	require.Equal(t, `{"transactionId":"x","success":true,"results":[{"index":0,"type":"ack","success":true,"transactionId":"u","error":null,"dlq":false},`+rest,
 		string(wire.AppendTxResponse(nil, wire.TxResponse{TransactionID: "x", Success: true, Results: []wire.TxResult{{Op: wire.TxAck, TransactionID: "u"}}, Riders: riders})))
 	require.Equal(t, `{"transactionId":"x","success":true,"results":[`+rest,

@@ -3,6 +3,8 @@ package wire
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -154,12 +156,17 @@ func AppendRiderResults(dst []byte, kind string, first int, results json.RawMess
 		return dst, 0, errors.New("null in place of an array of objects")
 	}
 	for i, object := range objects {
-		object["index"], object["opIndex"] = []byte(strconv.Itoa(first+i)), []byte(strconv.Itoa(i))
-		object["type"] = AppendString(nil, kind)
 		if len(dst) > 0 {
 			dst = append(dst, ',')
 		}
-		dst = AppendObject(dst, object)
+		// It begins like the result of a push or an ack.
+		dst = fmt.Appendf(dst, `{"index":%d,"type":%q,"opIndex":%d`, first+i, kind, i)
+		for _, name := range slices.Sorted(maps.Keys(object)) {
+			if name != "index" && name != "type" && name != "opIndex" {
+				dst = append(append(AppendString(append(dst, ','), name), ':'), object[name]...)
+			}
+		}
+		dst = append(dst, '}')
 	}
 	return dst, len(objects), nil
 }
