@@ -133,6 +133,10 @@ func (a *app) loadFile(ctx context.Context, queue string, flags *loadFlags) erro
 	if stop != nil {
 		return fmt.Errorf("%w; %s", err, continuation(stop, flags.options.DryRun))
 	}
+	// An empty pipe is usual in a script, but an empty file is more likely a failed export.
+	if errors.Is(err, errNothing) && records == 0 && flags.file != input.Stdin {
+		a.out.Warnf("%s has no records", flags.file)
+	}
 	if err == nil && records == 1 && arrays == 1 && options.Format == input.Detect {
 		a.out.Notef("The array is one payload. For a message per item, use --format array.")
 	}
@@ -166,7 +170,6 @@ func (a *app) load(ctx context.Context, queue string, flags *loadFlags, next fun
 	progress.Stop()
 	switch {
 	case stop == nil && counts.Queued+counts.Duplicate == 0:
-		a.hint("the input has no records")
 		return nil, errNothing
 	case !options.DryRun:
 		err = a.out.Summary(counts, "queued=%d duplicate=%d failed=%d", counts.Queued, counts.Duplicate, counts.Failed)

@@ -174,6 +174,7 @@ func TestPushExitCodes(t *testing.T) {
 	t.Parallel()
 	c, queue := shared(t), unique("push")
 	require.Empty(t, c.run(t, "\n", "push", queue).exits(t, 4).stderr)
+	c.run(t, "", "push", queue, "-f", c.file(t, "orders.csv", "")).exits(t, 4, "orders.csv has no records")
 	c.with("QUEEN_TOKEN=wrong").run(t, "1\n", "push", queue).exits(t, 3)
 	c.with(fmt.Sprintf("QUEEN_SERVER=http://127.0.0.1:%d", freeport.For(t))).run(t, "1\n", "push", queue).exits(t, 2)
 	c.run(t, "1\n", "push", queue, "--batch", "100000").exits(t, 0)
