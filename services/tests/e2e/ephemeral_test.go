@@ -167,7 +167,10 @@ var ephemeralBehaviour = map[string]func(t *testing.T, q ephemeralQueue){
 	"a waiting pop does not create a deleted queue": func(t *testing.T, q ephemeralQueue) {
 		q.configure(`{"maxLength":2}`)
 		waiting := q.park("g", "")
-		require.Equal(t, []any{"g"}, q.delete().Object(t)["pollingGroups"])
+		// A pop joins its group just before it waits. One that is deleted in between counts as a later pop.
+		harness.Eventually(t, ephemeralTimeout, "a deletion beside the waiting pop", func() bool {
+			return strings.Contains(string(q.delete().Body), `"pollingGroups":["g"]`)
+		})
 		for range 5 {
 			q.fails(q.tryDepth(""), http.StatusNotFound, "ephemeral_queue_not_found")
 		}
