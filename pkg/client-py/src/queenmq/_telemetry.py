@@ -8,7 +8,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
-from functools import cache
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ._errors import describe, is_a
@@ -157,9 +157,8 @@ def _within_limits(own: dict[str, str], added: dict[Any, Any]) -> dict[str, str]
 
 
 @contextmanager
-def sending(transport: Transport, messages: Sequence[Outgoing]) -> Iterator[None]:
-    """Has the spans of messages that the block encodes and sends."""
-    ends = [begin_send(transport, message) for message in messages]
+def _ending(ends: Sequence[End | None]) -> Iterator[None]:
+    """Reports the result of the block to each of `ends`."""
     failure = None
     try:
         yield
@@ -171,6 +170,11 @@ def sending(transport: Transport, messages: Sequence[Outgoing]) -> Iterator[None
             end(failure)
 
 
+def sending(transport: Transport, messages: Sequence[Outgoing]) -> AbstractContextManager[None]:
+    """Has the spans of messages that the block encodes and sends."""
+    return _ending([begin_send(transport, message) for message in messages])
+
+
 def processing(transport: Transport, messages: list[Message], batch: bool) -> AbstractContextManager[None]:
     """Returns the span of a handler. It links to the sender of each message, and that of a single one is its parent."""
     return _processing(transport, messages, batch) if _is_used() else NOTHING
@@ -178,7 +182,7 @@ def processing(transport: Transport, messages: list[Message], batch: bool) -> Ab
 
 @contextmanager
 def _processing(transport: Transport, messages: list[Message], batch: bool) -> Iterator[None]:
-    first, span, token, failure = messages[0], None, None, None
+    first, span, token = messages[0], None, None
     with suppress(Exception):
         from opentelemetry import context, trace
 
@@ -197,13 +201,9 @@ def _processing(transport: Transport, messages: list[Message], batch: bool) -> I
         span = _instruments().tracer.start_span(name, parent, trace.SpanKind.CONSUMER, attributes, links)
         token = context.attach(trace.set_span_in_context(span, parent))
     try:
-        yield
-    except BaseException as error:
-        failure = error
-        raise
+        with _ending([] if span is None else [partial(_end, span)]):
+            yield
     finally:
-        if span is not None:
-            _end(span, failure)
         if token is not None:
             context.detach(token)
 
