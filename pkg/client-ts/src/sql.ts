@@ -64,7 +64,11 @@ async function call(tx: SqlTransaction, expression: string, values: Values): Pro
     const { code, message } = serverError(cause) ?? {};
     if (code === undefined || message === undefined) throw cause;
     const type = { QA001: LeaseLostError, 42501: ForbiddenError }[code] ?? InvalidInputError;
-    throw new type(message, { code, cause });
+    const needsHint = type === ForbiddenError && !message.includes("grant_application");
+    throw new type(needsHint ? `${message}; queen.grant_application gives a role its rights` : message, {
+      code,
+      cause,
+    });
   }
 }
 

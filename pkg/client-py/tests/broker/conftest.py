@@ -1,4 +1,7 @@
-"""These tests need a broker with a sweeper in QUEEN_SERVER, and an application's role in DATABASE_URL."""
+"""These tests need a broker with a sweeper in QUEEN_SERVER, and an application's role in DATABASE_URL.
+
+That role may set the role pg_read_all_settings.
+"""
 
 import os
 import uuid

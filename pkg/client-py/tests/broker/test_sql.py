@@ -14,7 +14,7 @@ from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session, async_ses
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 from sqlmodel.ext.asyncio.session import AsyncSession as ModelSession
 
-from queenmq import AsyncQueen, InvalidInputError, LeaseLostError, Queen
+from queenmq import AsyncQueen, ForbiddenError, InvalidInputError, LeaseLostError, Queen
 
 URL = os.environ["DATABASE_URL"]
 ADDRESS = URL.partition("://")[2].partition("?")[0]
@@ -176,3 +176,10 @@ def test_sqlalchemy_in_autocommit_mode_is_rejected(queen, name, receive):
     with psycopg.connect(URL) as connection:
         queen.send_tx(connection, name, "first")
     assert receive(name)[0].data == "first"
+
+
+def test_a_role_without_the_grant_is_told_so(queen, name):
+    with psycopg.connect(URL) as connection:
+        connection.execute("SET LOCAL ROLE pg_read_all_settings")
+        with pytest.raises(ForbiddenError, match="grant_application"):
+            queen.send_tx(connection, name, 1)

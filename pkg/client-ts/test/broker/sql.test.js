@@ -83,6 +83,14 @@ describe("own tables", { concurrency: true }, () => {
       await assert.rejects(queen.ackTx(whole, stale), InvalidInputError);
     });
 
+    test(`${name}: a role without the grant is told so`, async () => {
+      const send = async (tx) => {
+        await run(tx, "SET LOCAL ROLE pg_read_all_settings");
+        await queen.sendTx(tx, unique(), 1);
+      };
+      await assert.rejects(begin(send), { name: "ForbiddenError", code: "42501", message: /grant_application/ });
+    });
+
     test(`${name}: a pool and a bad value are rejected`, async () => {
       await assert.rejects(queen.sendTx(whole, unique(), 1), { name: "InvalidInputError", message: /not a pool/ });
       await assert.rejects(

@@ -1,5 +1,5 @@
 // QUEEN_SERVER is a broker without tokens whose sweeper runs. DATABASE_URL is a role in its database that has
-// queen.grant_application and may create tables.
+// queen.grant_application and may create tables and set the role pg_read_all_settings.
 
 import { randomUUID } from "node:crypto";
 import { Queen } from "@queenmq/client";

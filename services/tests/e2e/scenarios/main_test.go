@@ -79,9 +79,11 @@ func TestLibrariesPassTheirOwnTests(t *testing.T) {
 		t.Run(folder, func(t *testing.T) {
 			t.Parallel()
 			inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1, Env: []string{"JWT_ENABLED=false"}})
+			application := inst.DB.Application(t, harness.DefaultTenant)
+			inst.DB.Exec(t, "GRANT pg_read_all_settings TO "+inst.DB.Name+"_application") // a role without Queen's grant
 			tests := exec.CommandContext(t.Context(), command[0], command[1:]...)
 			tests.Dir = filepath.Join(root, "pkg", folder)
-			tests.Env = append(os.Environ(), "QUEEN_SERVER="+inst.URL, "DATABASE_URL="+inst.DB.Application(t, harness.DefaultTenant).URL())
+			tests.Env = append(os.Environ(), "QUEEN_SERVER="+inst.URL, "DATABASE_URL="+application.URL())
 			output, err := tests.CombinedOutput()
 			require.NoError(t, err, "%s", output)
 		})
