@@ -21,8 +21,8 @@ const (
 )
 
 // Consume runs a consumer until SIGINT, SIGTERM or the end of ctx. It then lets running handlers
-// finish, hands back the other messages and returns nil. A second signal cancels the handlers, and
-// a third has its usual effect. Other errors are those of [NewConsumer] and [Consumer.Run].
+// finish, hands back the other messages and returns nil. A second signal acts as [Consumer.StopAndCancel]
+// with 5 seconds, and a third has its usual effect. Other errors are those of [NewConsumer] and [Consumer.Run].
 func Consume[T any](ctx context.Context, c *Client, config ConsumerConfig, handler Handler[T]) error {
 	consumer, err := NewConsumer(c, config, handler)
 	if err != nil {
@@ -33,13 +33,18 @@ func Consume[T any](ctx context.Context, c *Client, config ConsumerConfig, handl
 	var listening sync.WaitGroup
 	defer listening.Wait()
 	listening.Go(func() {
-		defer signal.Stop(signals)
 		for _, step := range []func(){consumer.stop, consumer.cancel} {
 			select {
 			case <-signals:
 				step()
 			case <-consumer.done:
 			}
+		}
+		signal.Stop(signals)
+		select {
+		case <-time.After(stopGrace):
+			consumer.abandon()
+		case <-consumer.done:
 		}
 	})
 	return consumer.runUntil(ctx)

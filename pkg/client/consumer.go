@@ -67,9 +67,7 @@ type Consumer struct {
 	crashes   *processGate
 	isolating atomic.Int64
 
-	// stopping and cancelling end with the first and the second step of a stop.
-	stopping, cancelling context.Context
-	stop, cancel         context.CancelFunc
+	stopSteps
 	// until is nil, or a context whose end begins a stop.
 	until   context.Context //nolint:containedctx // see stopped
 	started atomic.Bool
@@ -109,14 +107,12 @@ func newConsumer(c *Client, config ConsumerConfig, noHandler bool, handle Messag
 		client: c, options: options, config: config, gate: newGate(), crashes: thisProcess, handle: wrap(config.Middleware, handle),
 		log:          c.log.With("queue", config.Queue, "group", config.Group),
 		handlerSlots: make(chan struct{}, config.Concurrency), ackSlots: make(chan struct{}, maxAckRequests),
-		busy: make(chan struct{}), done: make(chan struct{}), claims: map[string][]*claim{},
+		busy: make(chan struct{}), done: make(chan struct{}), claims: map[string][]*claim{}, stopSteps: newStopSteps(),
 	}
 	if config.Backoff == nil {
 		consumer.config.Backoff = ExponentialBackoff(firstSafeBackoff, maxSafeBackoff)
 		consumer.delays = &queueDelays{queues: map[string]queueDelay{}}
 	}
-	consumer.stopping, consumer.stop = context.WithCancel(context.Background())
-	consumer.cancelling, consumer.cancel = context.WithCancel(context.Background())
 	return consumer, nil
 }
 
@@ -204,25 +200,13 @@ func (c *Consumer) Stop(ctx context.Context) error {
 	return awaitEnd(ctx, c.started.Load(), c.done)
 }
 
-func awaitEnd(ctx context.Context, started bool, done <-chan struct{}) error {
-	if !started {
-		return nil
-	}
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // StopAndCancel is the second step: it is [Consumer.Stop], and also cancels the contexts of running
 // handlers. Their results are still written.
-func (c *Consumer) StopAndCancel(ctx context.Context) error {
-	c.stop()
-	c.cancel()
-	return c.Stop(ctx)
-}
+//
+// Handlers have until the end of ctx to return, and at least a second. Those that still run then are left running, and
+// Run returns without them. Their messages return when the lease would have ended, which counts as neither a retry nor a
+// crash. StopAndCancel waits up to a further second until that is written, and returns the error of ctx.
+func (c *Consumer) StopAndCancel(ctx context.Context) error { return c.stopAndCancel(ctx, c.Stop) }
 
 // fail stops the consumer. Run returns the first such error.
 func (c *Consumer) fail(err error) {

@@ -305,17 +305,18 @@ func (c *Consumer) handleWatching(ctx context.Context, m *Message) error {
 }
 
 // runHandler runs the handler in a goroutine of its own. What it does to that goroutine or its thread then ends with the
-// call, and one that ignores its timeout does not keep the partition.
+// call, and one that ignores its timeout or a stop does not keep the partition.
 func (c *Consumer) runHandler(ctx context.Context, m *Message) error {
 	c.running.Add(1)
 	defer c.running.Add(-1)
-	timeout, original := c.config.HandlerTimeout, m.claim.claim.messages[m.claim.index]
-	var abandon <-chan time.Time
+	timeout, p := c.config.HandlerTimeout, m.claim.claim
+	original := p.messages[m.claim.index]
+	var overdue <-chan time.Time
 	if timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, timeout, ErrHandlerTimeout)
 		defer cancel()
-		abandon = time.After(max(timeout, timeout+min(timeout, maxTimeoutGrace))) // The sum may overflow.
+		overdue = time.After(max(timeout, timeout+min(timeout, maxTimeoutGrace))) // The sum may overflow.
 	}
 	result := make(chan error, 1)
 	go func() {
@@ -324,16 +325,20 @@ func (c *Consumer) runHandler(ctx context.Context, m *Message) error {
 		defer func() { result <- err }()
 		err = c.handleWatching(ctx, m)
 	}()
+	var err error
 	select {
-	case err := <-result:
+	case err = <-result:
 		if err != nil && errors.Is(context.Cause(ctx), ErrHandlerTimeout) && !errors.Is(err, ErrHandlerTimeout) {
 			return fmt.Errorf("%w after %s: %w", ErrHandlerTimeout, timeout, err)
 		}
 		return err
-	case <-abandon:
-		c.log.ErrorContext(ctx, "queen: a handler ignores the end of its context and is left running", original.logAttributes()...)
-		return fmt.Errorf("%w after %s and has not returned", ErrHandlerTimeout, timeout)
+	case <-overdue:
+		err = fmt.Errorf("%w after %s and has not returned", ErrHandlerTimeout, timeout)
+	case <-c.abandoning.Done():
+		p.abandoned, err = true, errAbandoned
 	}
+	c.log.ErrorContext(ctx, "queen: a handler ignores the end of its context and is left running", original.logAttributes()...)
+	return err
 }
 
 // growStack grows the stack of a new goroutine while it is empty. Copying it in the middle of decoding a payload took an

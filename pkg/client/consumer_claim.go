@@ -41,6 +41,7 @@ type claim struct {
 	touched    bool // an ack has been sent, by the consumer or by a handler
 	singly     bool // a batch handler gets one message at a time
 	isolated   bool // the claim is a suspect that runs alone
+	abandoned  bool // a stop has left its handler running
 	late       bool // it got its handler too late for a rate limit
 	// mustRunAloneSince is zero until the broker says that a further crash would give the suspect up.
 	mustRunAloneSince time.Time

@@ -234,6 +234,7 @@ func (c *Consumer) serve(p *claim, slot bool) {
 // finish forgets a claim and passes its acks to the lease.
 func (c *Consumer) finish(p *claim, result claimResult) {
 	p.cancel(nil)
+	result.acks = p.delayIfAbandoned(result.acks)
 	c.mu.Lock()
 	c.claims[p.partitionID] = slices.DeleteFunc(c.claims[p.partitionID], func(other *claim) bool { return other == p })
 	if len(c.claims[p.partitionID]) == 0 {

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"net/http"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -187,4 +189,36 @@ func TestCancelledConsumerHandsBackWhatWaitsForASuspect(t *testing.T) {
 		return errors.New("interrupted")
 	}))
 	require.ElementsMatch(t, [][]string{{"p1/0 retry"}, {"p2/0 retry"}}, b.acks)
+}
+
+func TestStopAndCancelLeavesAHandlerRunningWhenItsContextEnds(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		timeout, needs, took time.Duration
+		abandoned            bool
+	}{
+		"in time":                {10 * time.Second, 9 * time.Second, 9 * time.Second, false},
+		"too late":               {10 * time.Second, 11 * time.Second, 10 * time.Second, true},
+		"in the least time":      {0, 900 * time.Millisecond, time.Second, false},
+		"beyond the least time":  {0, 1100 * time.Millisecond, time.Second, true},
+		"beyond the first lease": {time.Hour, 5 * time.Minute, 5 * time.Minute, false},
+	} {
+		b := &scriptedBroker{partitions: 1, each: 2, counts: map[string]int{}}
+		synctest.Test(t, func(t *testing.T) {
+			c, _ := client.New(client.Config{HTTPClient: &http.Client{Transport: b}, Logger: slog.New(slog.DiscardHandler)})
+			consumer, err := client.NewConsumer(c, client.ConsumerConfig{Queue: "q"}, take(tc.needs))
+			require.NoError(t, err)
+			consumer.UseOwnGate()
+			go func() { _ = consumer.Run(t.Context()) }()
+			time.Sleep(time.Millisecond)
+			ctx, cancel := context.WithTimeout(t.Context(), tc.timeout)
+			defer cancel()
+			began := time.Now()
+			require.Equal(t, tc.abandoned, consumer.StopAndCancel(ctx) != nil, name)
+			require.InDelta(t, tc.took, time.Since(began), float64(100*time.Millisecond), name)
+			want := map[bool][]string{true: {"p0/0 retry"}, false: {"p0/0 completed", "p0/1 retry"}}
+			require.Equal(t, [][]string{want[tc.abandoned]}, b.acks, name)
+			time.Sleep(tc.needs) // The test may leave no goroutine behind.
+		})
+	}
 }

@@ -78,10 +78,13 @@ func ExampleConsumer_Stop() {
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	go func() {
 		<-signals
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		// Kubernetes kills a pod 30 seconds after SIGTERM.
+		finishing, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 		defer cancel()
-		if consumer.Stop(ctx) != nil {
-			_ = consumer.StopAndCancel(context.Background())
+		returning, cancel := context.WithTimeout(context.Background(), 25*time.Second)
+		defer cancel()
+		if consumer.Stop(finishing) != nil {
+			_ = consumer.StopAndCancel(returning)
 		}
 	}()
 	if err := consumer.Run(context.Background()); err != nil {

@@ -21,10 +21,8 @@ type Worker struct {
 	client *Client
 	config WorkerConfig
 	pool   *pool
-	// The consumers share the steps of a stop.
-	stopping, cancelling context.Context //nolint:containedctx // as in Consumer
-	stop, cancel         context.CancelFunc
-	done                 chan struct{}
+	stopSteps
+	done chan struct{}
 
 	mu        sync.Mutex // protects the rest
 	started   bool
@@ -35,10 +33,7 @@ type Worker struct {
 // NewWorker returns a worker without queues. [Handle] adds them and checks the configuration.
 func NewWorker(c *Client, config WorkerConfig) *Worker {
 	config.Concurrency = cmp.Or(config.Concurrency, DefaultConsumerConcurrency)
-	w := &Worker{client: c, config: config, pool: &pool{size: config.Concurrency}, done: make(chan struct{})}
-	w.stopping, w.stop = context.WithCancel(context.Background())
-	w.cancelling, w.cancel = context.WithCancel(context.Background())
-	return w
+	return &Worker{client: c, config: config, pool: &pool{size: config.Concurrency}, stopSteps: newStopSteps(), done: make(chan struct{})}
 }
 
 // Handle adds a job type's queue to a worker that has not been run yet. Its error matches [ErrInvalid], and also keeps the
@@ -82,7 +77,7 @@ func (w *Worker) add(c *Consumer, err error) error {
 	case slices.ContainsFunc(w.consumers, func(other *Consumer) bool { return other.name() == c.name() }):
 		err = invalid("the worker already handles %s", c.name())
 	default:
-		c.share, c.stopping, c.stop, c.cancelling, c.cancel = w.pool.newShare(), w.stopping, w.stop, w.cancelling, w.cancel
+		c.share, c.stopSteps = w.pool.newShare(), w.stopSteps
 		w.consumers = append(w.consumers, c)
 	}
 	w.err = cmp.Or(w.err, err)
@@ -143,11 +138,7 @@ func (w *Worker) Stop(ctx context.Context) error {
 }
 
 // StopAndCancel is [Consumer.StopAndCancel] for all queues.
-func (w *Worker) StopAndCancel(ctx context.Context) error {
-	w.stop()
-	w.cancel()
-	return w.Stop(ctx)
-}
+func (w *Worker) StopAndCancel(ctx context.Context) error { return w.stopAndCancel(ctx, w.Stop) }
 
 // Health makes no request and does not block.
 func (w *Worker) Health() WorkerHealth {

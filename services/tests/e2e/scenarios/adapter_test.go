@@ -106,7 +106,7 @@ func (a *goAdapter) run(given string) (err error) {
 	return errors.Join(err, goleak.Find(before))
 }
 
-// stopAt takes a step of the stop at each signal, and waits for neither.
+// stopAt takes a step of the stop at each signal. Cancelled handlers get 5 seconds, as in the other SDKs.
 func (a *goAdapter) stopAt(signals <-chan os.Signal, stopping chan<- struct{}) {
 	ended, end := context.WithCancel(context.Background())
 	end()
@@ -116,9 +116,13 @@ func (a *goAdapter) stopAt(signals <-chan os.Signal, stopping chan<- struct{}) {
 	}
 	close(stopping)
 	<-signals
+	grace, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	var cancelling sync.WaitGroup
 	for _, r := range a.runners {
-		_ = r.StopAndCancel(ended)
+		cancelling.Go(func() { _ = r.StopAndCancel(grace) })
 	}
+	cancelling.Wait()
 }
 
 // addAs adds a consumer to the worker, or to the adapter if that is nil.

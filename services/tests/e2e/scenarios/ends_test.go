@@ -37,9 +37,6 @@ func errorAfterStop(r *run) {
 
 // A stop that abandons a handler is no crash. The message waits for the rest of its lease, because the handler may still run.
 func abandonedAtStops(r *run) {
-	if r.command[1] == goAdapterArgument {
-		r.t.Skip("a stop in Go abandons no handler: Run waits for it and renews its lease")
-	}
 	// The test ends each wait itself, so a long lease costs no time.
 	const stops, lease = 3, time.Hour
 	var isolated atomic.Bool

@@ -63,3 +63,29 @@ func TestHandlerIsNotCancelledByTheEndOfTheLeaseThatItReleased(t *testing.T) {
 	})
 	require.NoError(t, fromHandler(t, result))
 }
+
+// The handler may still be working on the rest of its batch, so that must not return at once.
+func TestAbandonedBatchWaitsBehindItsOwnAck(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	q.fill(3, "p")
+	acked, release := make(chan error, 1), make(chan struct{})
+	defer close(release)
+	config := client.ConsumerConfig{Queue: q.queue, Group: consumerGroup, Lease: time.Hour}
+	consumer, err := client.NewBatchConsumer(q.c, config, func(ctx context.Context, batch []*client.Delivery[int]) error {
+		_, err := q.c.Commit(ctx, client.Transaction{Acks: []client.Ack{batch[0].Ack(client.AckCompleted)}})
+		acked <- err
+		<-release
+		return nil
+	})
+	require.NoError(t, err)
+	runUntilTestEnds(t, consumer)
+	require.NoError(t, fromHandler(t, acked))
+	ended, end := context.WithCancel(t.Context())
+	end()
+	require.ErrorIs(t, consumer.StopAndCancel(ended), context.Canceled)
+	require.NoError(t, consumer.Stop(t.Context()))
+	require.Zero(t, q.DB.Committed(t, q.queue, "p", consumerGroup))
+	require.Nil(t, q.DB.Cursor(t, q.queue, "p", consumerGroup).Worker)
+	require.Empty(t, q.PopPartition(t, q.queue, "p", "consumerGroup="+consumerGroup).Messages)
+}
