@@ -181,7 +181,8 @@ export class QueueConsumer {
 
   /** Pops once, starts the work, and reports whether there was any. A pop that holds a place does not wait. */
   async #pop(holdsPlace: boolean): Promise<boolean> {
-    const { queue, popQuery, leaseMs } = this.settings;
+    const { queue, popQuery } = this.settings;
+    const leaseMs = this.#watcher.leaseTime.ms;
     if (this.stopping.isSet) return false;
     const sent = now();
     const size = this.#prefetch.query(this.#admission.free(holdsPlace ? 1 : 0));
@@ -189,7 +190,7 @@ export class QueueConsumer {
       {
         method: "GET",
         path: path`/api/v1/pop/queue/${queue}`,
-        query: { ...popQuery, ...size, wait: !holdsPlace, timeout: POP_WAIT_MS },
+        query: { ...popQuery, ...size, leaseSeconds: leaseMs / 1000, wait: !holdsPlace, timeout: POP_WAIT_MS },
         idempotent: true,
         named: true,
         attempts: 1,
@@ -218,12 +219,12 @@ export class QueueConsumer {
         );
     }
     this.#start(lease, [...claims.values()]);
-    this.#spawn(this.#renew(lease, [...claims.values()]));
+    this.#spawn(this.#renew(lease, leaseMs, [...claims.values()]));
     return true;
   }
 
-  async #renew(lease: Lease, claims: Claim[]): Promise<void> {
-    await lease.renew(this.#contact, this.settings.leaseMs).catch((error: unknown) => {
+  async #renew(lease: Lease, leaseMs: number, claims: Claim[]): Promise<void> {
+    await lease.renew(this.#contact, leaseMs).catch((error: unknown) => {
       this.#fail(error);
       return sleep(lease.expires - now(), lease.ended);
     });
@@ -248,6 +249,7 @@ export class QueueConsumer {
       this.#claims.add(claim);
       const served = this.#serve(claim, this.#newest.get(partitionId), overdue).then((result) => {
         this.#claims.delete(claim);
+        this.#watcher.claimEndedAt = now();
         if (this.#newest.get(partitionId)?.[0] === claim) this.#newest.delete(partitionId);
         results.push(result);
         if (--open > 0) return result.urgent ? flush() : void (linger ??= setTimeout(flush, ACK_LINGER_MS));

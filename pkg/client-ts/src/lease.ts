@@ -10,6 +10,29 @@ import { Flag, now, sleep } from "./wait.js";
  */
 const BEGIN_WITHIN_MS = 100;
 
+/** The longest lease that a blocked event loop brings about, and how long after the block it applies. */
+const MAX_RAISED_MS = 3_600_000;
+
+/**
+ * How long new leases last. No lease is renewed while the event loop is blocked, so a job that blocks it for longer than
+ * its lease would succeed and return without end.
+ */
+export class LeaseTime {
+  #raised = { ms: 0, until: -Infinity };
+
+  constructor(private readonly leastMs: number) {}
+
+  get ms(): number {
+    return now() < this.#raised.until ? this.#raised.ms : this.leastMs;
+  }
+
+  /** A lease has two thirds left when it is renewed, so one of twice the block's length outlasts it. */
+  noteBlock(blockedMs: number): void {
+    const ms = 1000 * Math.ceil(Math.min(2 * blockedMs, MAX_RAISED_MS) / 1000);
+    if (ms > this.leastMs) this.#raised = { ms: Math.max(ms, this.ms), until: now() + MAX_RAISED_MS };
+  }
+}
+
 /** The partitions of one pop, which are renewed together. */
 export class Lease {
   readonly received = now();

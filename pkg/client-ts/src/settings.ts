@@ -110,7 +110,6 @@ export class Settings {
     }
     this.popQuery = {
       consumerGroup: options.group == null ? undefined : this.group,
-      leaseSeconds: this.leaseMs / 1000,
       subscriptionMode: typeof startAt === "string" ? { oldest: "all", new: "new" }[startAt] : undefined,
       subscriptionFrom: startAt != null && typeof startAt !== "string" ? checkDate("startAt", startAt) : undefined,
       // A crash then counts towards maxDeliveries only against a message that the consumer has isolated.

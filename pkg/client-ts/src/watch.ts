@@ -4,6 +4,7 @@ import type { AckWriter } from "./acks.js";
 import type { Claim } from "./claim.js";
 import type { Contact } from "./contact.js";
 import { UnavailableError } from "./errors.js";
+import { LeaseTime } from "./lease.js";
 import type { Settings } from "./settings.js";
 import { type Flag, now, sleep } from "./wait.js";
 
@@ -24,6 +25,8 @@ export function applyState(claim: Claim, state: string | undefined): void {
 export class Watcher {
   /** The broker cannot check leases, so only the next pop notices a pause. */
   unchecked = false;
+  readonly leaseTime: LeaseTime;
+  claimEndedAt = -Infinity;
 
   constructor(
     private readonly contact: Contact,
@@ -31,7 +34,9 @@ export class Watcher {
     private readonly acks: AckWriter,
     private readonly claims: Set<Claim>,
     private readonly allBusy: () => boolean,
-  ) {}
+  ) {
+    this.leaseTime = new LeaseTime(settings.leaseMs);
+  }
 
   async run(until: Flag): Promise<void> {
     await Promise.all([this.#watchClaims(until), this.#watchEventLoop(until)]);
@@ -59,8 +64,11 @@ export class Watcher {
       await sleep(limit / 2, until);
       const blockedMs = Math.round(now() - due);
       if (blockedMs < limit) continue;
+      // A process that was suspended while it was idle needs no longer lease. The block may have begun before `due`.
+      if (this.claims.size > 0 || this.claimEndedAt > due) this.leaseTime.noteBlock(blockedMs + limit / 2);
       const advice = "move such work to a worker thread, or raise leaseSeconds";
-      this.settings.log("warn", `the event loop was blocked, so no lease could be renewed; ${advice}`, { blockedMs });
+      const values = { blockedMs, nextLeaseSeconds: this.leaseTime.ms / 1000 };
+      this.settings.log("warn", `the event loop was blocked, so no lease could be renewed; ${advice}`, values);
     }
   }
 

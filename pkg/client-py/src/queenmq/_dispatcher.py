@@ -15,7 +15,7 @@ from ._admission import Admission
 from ._claim import Claim
 from ._contact import Contact
 from ._errors import QueenError, describe
-from ._lease import AckWriter, Lease
+from ._lease import AckWriter, Lease, LeaseTime
 from ._message import Ack, Call, Popped
 from ._places import Places
 from ._poller import Poller
@@ -59,7 +59,8 @@ class Dispatcher:
         stop.watches.append(self.wake_watch)
         self.unchecked = False
         """The broker cannot check leases, so only the next pop notices a pause."""
-        self._all_busy_at = -math.inf
+        self.lease_time = LeaseTime(settings.lease)
+        self.claim_ended_at = self._all_busy_at = -math.inf
         self._unwritten = unwritten_acks.get()
 
         self.share = places.add(settings.concurrency)
@@ -259,6 +260,7 @@ class Dispatcher:
                 if len(self._returned) >= _MAX_REMEMBERED:
                     self._returned.clear()
                 self._returned[partition_id] = claim.delivery
+            self.claim_ended_at = monotonic()
             self.open[lease].remove(claim)
             if not self.open[lease]:
                 del self.open[lease]

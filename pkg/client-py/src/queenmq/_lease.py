@@ -28,6 +28,24 @@ _BEGIN_WITHIN = 0.1
 # Firewalls reject texts that look like stack traces or SQL.
 _PLAIN_ERROR = "the handler failed, and a proxy rejected the text of its error"
 _NOT_TAKEN = "the database is failing, or an open ack_tx transaction of a handler holds the partition"
+# The longest lease that a blocked process brings about, and how long after the block it applies.
+_MAX_RAISED = 3600
+
+
+class LeaseTime:
+    """How long new leases last. A job that holds the GIL for longer than its lease would otherwise never end."""
+
+    def __init__(self, least: int) -> None:
+        self._least, self._raised, self._until = least, least, -math.inf
+
+    @property
+    def seconds(self) -> int:
+        return self._raised if monotonic() < self._until else self._least
+
+    def note_block(self, blocked: float) -> None:
+        """A lease has two thirds left when it is renewed, so one of twice the block's length outlasts it."""
+        if (seconds := min(math.ceil(2 * blocked), _MAX_RAISED)) > self._least:
+            self._raised, self._until = max(seconds, self.seconds), monotonic() + _MAX_RAISED
 
 
 class Lease:

@@ -127,6 +127,8 @@ class Poller:
         sent, wait = monotonic(), POP_WAIT if waits else 0
         batch = min(self._batch, settings.batch_size) if sent < self._batch_until else settings.batch_size
         path = f"{settings.pop_path}&batch={batch}&partitions={min(partitions, _MAX_PARTITIONS_PER_POP)}"
+        lease_seconds = dispatcher.lease_time.seconds
+        path += f"&leaseSeconds={lease_seconds}"
         path += f"&wait=true&timeout={round(wait * 1000)}" if waits else "&wait=false"
         timeout = contact.transport.timeout + wait
         response = contact.send("GET", path, probe=wait, attempts=1, timeout=timeout, expect="messages")
@@ -138,7 +140,7 @@ class Poller:
             self._backlog = self._backlog and waits
             return False
         # The response may have been delayed, but the broker granted the lease before its wait ended.
-        lease = Lease(response, min(monotonic(), sent + POP_WAIT), settings.lease)
+        lease = Lease(response, min(monotonic(), sent + POP_WAIT), lease_seconds)
         self._rate_limited = lease.rate_limited
         dispatcher.receive(lease, found["messages"])
         self.add_thread()

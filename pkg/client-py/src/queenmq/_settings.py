@@ -80,7 +80,6 @@ class Settings:
         """The consumer has no `backoff`, so an active delay of the queue comes before the default."""
         query = {
             "consumerGroup": None if group is None else self.group,
-            "leaseSeconds": self.lease,
             # A crash then counts towards max_deliveries only against a message that the consumer has isolated.
             "concurrent": True,
         }

@@ -56,11 +56,15 @@ class Watch:
             with suppress(Empty):
                 dispatcher.wake_watch.get(timeout=tick)
             if (blocked := monotonic() - slept) > tick + min(_LONG_BLOCK, settings.lease / 3):
+                # A process that was suspended while it was idle needs no longer lease.
+                if dispatcher.open or dispatcher.claim_ended_at > slept + tick:
+                    dispatcher.lease_time.note_block(blocked)
                 text = "the process was suspended or a call held the GIL, so no lease could be renewed"
                 settings.log(
                     "warning",
                     text + "; move such work to another process, or raise lease_seconds",
                     seconds=round(blocked, 1),
+                    next_lease_seconds=dispatcher.lease_time.seconds,
                 )
 
     def _tick(self) -> bool:

@@ -1,6 +1,7 @@
 """What is particular to Python. The scenarios in services/tests/e2e/scenarios cover what all SDKs share."""
 
 import asyncio
+import ctypes
 import os
 import signal
 import sys
@@ -36,6 +37,20 @@ def test_a_blocked_event_loop_keeps_its_lease(queen, name):
     asyncio.run(consumer.run())
     assert seen == [(1, False)]
     assert queen.request("GET", f"/api/v1/pop/queue/{name}") is None
+
+
+def test_jobs_that_hold_the_gil_for_longer_than_their_lease_come_to_an_end(queen, name, eventually):
+    queen.push_many(name, [{"data": data} for data in ("first", "second", "end")])
+    runs = []
+
+    def handle(message):
+        runs.append(message.data)
+        if message.data != "end":
+            ctypes.PyDLL(None).sleep(2)
+
+    with queen.consume(name, handle, lease_seconds=1):
+        eventually(lambda: "end" in runs or len(runs) > 8)
+    assert list(dict.fromkeys(runs)) == ["first", "second", "end"]
 
 
 @pytest.mark.parametrize("stubborn", [False, True])
