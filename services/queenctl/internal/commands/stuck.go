@@ -69,7 +69,8 @@ Running means that a handler has outlasted the lease time, or 5 minutes, and may
 
 // hintAtExpiringLease says what to do, because a table cuts the broker's own advice.
 func (a *app) hintAtExpiringLease(queue string) {
-	a.hint(fmt.Sprintf("a lease keeps expiring in queue %q, so the same messages run again and again; extend the lease while the handler works, "+
+	a.hint(fmt.Sprintf("a lease keeps expiring in queue %q, so the same messages run again and again; with a library, raise the consumer's lease; "+
+		"otherwise extend the lease while the handler works, "+
 		"pop fewer messages, or raise --lease-time with 'queenctl queue configure', where --max-deliveries gives such a message up", queue))
 }
 

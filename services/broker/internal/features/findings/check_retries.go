@@ -35,7 +35,8 @@ func (c *checker) expiring(ctx context.Context) (map[groupKey]bool, error) {
 			Kind: "expiring", Severity: Error, Queue: e.Queue, Group: e.Group,
 			Problem: fmt.Sprintf("%s gets the same messages again and again in %s, because the lease keeps expiring.", g.title(), counted(e.Partitions, "partition")),
 			Detail:  fmt.Sprintf("Partition %q: the lease has expired %d times in a row without an ack.", e.Partition, e.Expiries),
-			Advice: fmt.Sprintf("The handler is slower than its lease, or it crashes. Extend the lease while it works, pop fewer messages, or raise --lease-time with "+
+			Advice: fmt.Sprintf("The handler is slower than its lease, blocks its process, or crashes. With a library, raise the consumer's lease. "+
+				"Otherwise extend the lease while it works, pop fewer messages, or raise --lease-time with "+
 				"`queenctl queue configure %s`. There, --max-deliveries gives such a message up.", arg(e.Queue)),
 		}
 		if e.Partitions == 1 {

@@ -33,7 +33,7 @@ export const runningAdvice =
   "If the handler hangs, restart its worker or press “Skip” in the partition, and give the handler a timeout.";
 
 export const expiringAdvice =
-  "Extend the lease while the handler works, pop fewer messages, or raise “Lease time” in the queue's “Options”. There, “Limit of expired leases” gives such a message up.";
+  "With a library, raise the consumer's lease. Otherwise extend the lease while the handler works, pop fewer messages, or raise “Lease time” in the queue's “Options”. There, “Limit of expired leases” gives such a message up.";
 
 export function StateBadge({ state }: { state: State }) {
   return <Badge tone={states[state].tone}>{states[state].text}</Badge>;
