@@ -44,7 +44,9 @@ class Claim:
     ack_waits = 0
     written: Callable[[], None] | None = None
     """Lets the handlers begin that wait for its acks."""
-    began = slice_began = 0.0
+    began = slice_began = paused_at = 0.0
+    isolated = False
+    """An expiry of its lease would count towards `max_deliveries`."""
     completed = 0
     """The messages before this index need no handler any more."""
     _reported = 0  # An ack of the messages before this index has been sent while the claim went on.

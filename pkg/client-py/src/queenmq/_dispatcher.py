@@ -8,14 +8,15 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from queue import SimpleQueue
-from time import monotonic
+from time import monotonic, sleep
 from typing import Protocol
 
 from ._admission import Admission
+from ._blocks import Blocks
 from ._claim import Claim
 from ._contact import Contact
 from ._errors import QueenError, describe
-from ._lease import AckWriter, Lease, LeaseTime
+from ._lease import AckWriter, Lease
 from ._message import Ack, Call, Popped
 from ._places import Places
 from ._poller import Poller
@@ -59,7 +60,7 @@ class Dispatcher:
         stop.watches.append(self.wake_watch)
         self.unchecked = False
         """The broker cannot check leases, so only the next pop notices a pause."""
-        self.lease_time = LeaseTime(settings.lease)
+        self.blocks = Blocks(settings)
         self.claim_ended_at = self._all_busy_at = -math.inf
         self._unwritten = unwritten_acks.get()
 
@@ -188,6 +189,10 @@ class Dispatcher:
         """Returns the next call of a claim, unless that has to end, or will be served again later."""
         make_room = claim.completed > 0 and (self.admission.needs_room(claim) or self._slice_ended(claim))
         hand_back = self.stopping() or claim.late or make_room
+        if not hand_back and (pause := self.blocks.pause(claim.paused_at)):
+            claim.paused_at = monotonic()
+            self.spawn(partial(self._serve_after, pause, claim))
+            return None
         if claim.after_crash and not hand_back:
             if self._unwritten.events and claim.ack_waits < _MAX_ACK_WAITS:
                 self.spawn(partial(self._await_acks, claim))
@@ -196,7 +201,13 @@ class Dispatcher:
         call = claim.next_call(hand_back)
         if call is None:
             self._end(claim)
+        else:
+            Blocks.call_began_at = monotonic()
         return call
+
+    def _serve_after(self, seconds: float, claim: Claim) -> None:
+        sleep(seconds)
+        self.runner.serve(claim)
 
     def _await_acks(self, claim: Claim) -> None:
         claim.ack_waits = claim.ack_waits + 1 if self._unwritten.wait() else _MAX_ACK_WAITS
@@ -256,7 +267,8 @@ class Dispatcher:
                 self._waiting.append(claim.successor)
             else:
                 del self._newest[partition_id]
-            if claim.completed < len(claim.messages) and not (claim.late or claim.lost or claim.after_crash):
+            lost = claim.lost or monotonic() >= lease.expires  # A blocked watch has not noticed the expiry yet.
+            if claim.completed < len(claim.messages) and not (claim.late or lost or claim.after_crash):
                 if len(self._returned) >= _MAX_REMEMBERED:
                     self._returned.clear()
                 self._returned[partition_id] = claim.delivery

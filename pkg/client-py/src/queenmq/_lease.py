@@ -28,24 +28,6 @@ _BEGIN_WITHIN = 0.1
 # Firewalls reject texts that look like stack traces or SQL.
 _PLAIN_ERROR = "the handler failed, and a proxy rejected the text of its error"
 _NOT_TAKEN = "the database is failing, or an open ack_tx transaction of a handler holds the partition"
-# The longest lease that a blocked process brings about, and how long after the block it applies.
-_MAX_RAISED = 3600
-
-
-class LeaseTime:
-    """How long new leases last. A job that holds the GIL for longer than its lease would otherwise never end."""
-
-    def __init__(self, least: int) -> None:
-        self._least, self._raised, self._until = least, least, -math.inf
-
-    @property
-    def seconds(self) -> int:
-        return self._raised if monotonic() < self._until else self._least
-
-    def note_block(self, blocked: float) -> None:
-        """A lease has two thirds left when it is renewed, so one of twice the block's length outlasts it."""
-        if (seconds := min(math.ceil(2 * blocked), _MAX_RAISED)) > self._least:
-            self._raised, self._until = max(seconds, self.seconds), monotonic() + _MAX_RAISED
 
 
 class Lease:
@@ -57,6 +39,8 @@ class Lease:
         self.renew_at = granted + seconds / 3
         self.ack_now = threading.Event()
         """Set when acks must not wait for those of other claims."""
+        self.blocked = 0.0
+        """How long the process has been blocked since the last renewal."""
         self.reported_late = False
         self.rate_limited = bool(response.json.get("rateLimited"))
         self._failures = 0
@@ -88,7 +72,7 @@ class Lease:
             self._failures += 1
             self.renew_at = monotonic() + min(retry_wait(self._failures, error), self._seconds / 6)
             return
-        self._failures = 0
+        self._failures = self.blocked = 0
         self.expires = sent + self._seconds if response.json["success"] else sent
         self.renew_at = sent + self._seconds / 3
 

@@ -127,7 +127,7 @@ class Poller:
         sent, wait = monotonic(), POP_WAIT if waits else 0
         batch = min(self._batch, settings.batch_size) if sent < self._batch_until else settings.batch_size
         path = f"{settings.pop_path}&batch={batch}&partitions={min(partitions, _MAX_PARTITIONS_PER_POP)}"
-        lease_seconds = dispatcher.lease_time.seconds
+        lease_seconds = dispatcher.blocks.lease
         path += f"&leaseSeconds={lease_seconds}"
         path += f"&wait=true&timeout={round(wait * 1000)}" if waits else "&wait=false"
         timeout = contact.transport.timeout + wait

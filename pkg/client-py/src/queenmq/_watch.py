@@ -18,7 +18,6 @@ from ._settings import POP_WAIT
 
 # How long a handler has to return after its cancellation, and a stop waits for a broker that does not respond.
 _GRACE = 5.0
-_MAX_TICK = 0.25
 # Claims younger than half of it are not checked, so fast handlers cause no request.
 _CHECK_INTERVAL = 1.0
 _CHECK_TIMEOUT = 5
@@ -48,24 +47,31 @@ class Watch:
             self._dispatcher.runner.close()
 
     def _watch(self) -> None:
-        dispatcher, settings = self._dispatcher, self._settings
-        tick = max(min(_MAX_TICK, settings.lease / 12, (settings.handler_timeout or math.inf) / 10), 0.005)
+        dispatcher = self._dispatcher
+        dispatcher.blocks.measure()  # The consumer may have been made long before its start.
         dispatcher.poller.add_thread()
         while self._tick():
-            slept = monotonic()
             with suppress(Empty):
-                dispatcher.wake_watch.get(timeout=tick)
-            if (blocked := monotonic() - slept) > tick + min(_LONG_BLOCK, settings.lease / 3):
-                # A process that was suspended while it was idle needs no longer lease.
-                if dispatcher.open or dispatcher.claim_ended_at > slept + tick:
-                    dispatcher.lease_time.note_block(blocked)
-                text = "the process was suspended or a call held the GIL, so no lease could be renewed"
-                settings.log(
-                    "warning",
-                    text + "; move such work to another process, or raise lease_seconds",
-                    seconds=round(blocked, 1),
-                    next_lease_seconds=dispatcher.lease_time.seconds,
-                )
+                dispatcher.wake_watch.get(timeout=dispatcher.blocks.tick)
+            if blocked := dispatcher.blocks.measure():
+                self._note_block(blocked)
+
+    def _note_block(self, blocked: float) -> None:
+        dispatcher, blocks = self._dispatcher, self._dispatcher.blocks
+        with dispatcher.changed:
+            leases = list(dispatcher.open)
+        for lease in leases:
+            lease.blocked += blocked  # Handlers that have all begun hold the GIL one after the other.
+        longest = max((lease.blocked for lease in leases), default=blocked)
+        # A process that was suspended while it was idle needs no longer lease.
+        if leases or dispatcher.claim_ended_at > monotonic() - blocked + blocks.tick:
+            blocks.outlast(longest)
+        if blocked > blocks.tick + min(_LONG_BLOCK, self._settings.lease / 3) or longest > self._settings.lease / 2:
+            text = "the process was suspended or a call held the GIL, so no lease could be renewed"
+            advice = "move such work to another process, or raise lease_seconds"
+            self._settings.log(
+                "warning", f"{text}; {advice}", seconds=round(longest, 1), next_lease_seconds=blocks.lease
+            )
 
     def _tick(self) -> bool:
         dispatcher, now = self._dispatcher, monotonic()
@@ -124,6 +130,10 @@ class Watch:
         dispatcher = self._dispatcher
         if progress := [ack for claim in claims for ack in claim.take_progress()]:
             dispatcher.spawn(partial(dispatcher.report, progress))
+        for claim in claims:
+            if claim.isolated and dispatcher.stopping():
+                claim.isolated = False
+                dispatcher.spawn(partial(self._report_stop, claim))
         try:
             for start in range(0, len(claims), _MAX_CHECKED_LEASES):
                 some = claims[start : start + _MAX_CHECKED_LEASES]
@@ -138,3 +148,11 @@ class Watch:
             # Pops report outages. Other errors come from a proxy that does not pass the route on.
             dispatcher.unchecked = not isinstance(error, UnavailableError) or error.status in (403, 404, 405)
         self._check_at = monotonic() + _CHECK_INTERVAL
+
+    def _report_stop(self, claim: Claim) -> None:
+        """A process that is killed because its stop takes too long has not crashed."""
+        body = encode(claim.address | {"stopping": True})
+        try:
+            self._dispatcher.contact.send("POST", "/api/v1/leases/isolate", body, attempts=1, expect="state")
+        except QueenError:
+            claim.isolated = True  # The next check repeats it.

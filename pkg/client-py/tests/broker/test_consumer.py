@@ -39,18 +39,19 @@ def test_a_blocked_event_loop_keeps_its_lease(queen, name):
     assert queen.request("GET", f"/api/v1/pop/queue/{name}") is None
 
 
-def test_jobs_that_hold_the_gil_for_longer_than_their_lease_come_to_an_end(queen, name, eventually):
-    queen.push_many(name, [{"data": data} for data in ("first", "second", "end")])
+@pytest.mark.parametrize(("jobs", "seconds", "partitions"), [(2, 3, 1), (5, 1, 1), (5, 1, 5)])
+def test_jobs_that_hold_the_gil_for_longer_than_a_lease_come_to_an_end(queen, name, jobs, seconds, partitions):
+    queen.push_many(name, [{"data": n, "partition": n % partitions} for n in range(jobs)])
     runs = []
 
     def handle(message):
         runs.append(message.data)
-        if message.data != "end":
-            ctypes.PyDLL(None).sleep(2)
+        if len(runs) <= 4 * jobs:
+            ctypes.PyDLL(None).sleep(seconds)
 
-    with queen.consume(name, handle, lease_seconds=1):
-        eventually(lambda: "end" in runs or len(runs) > 8)
-    assert list(dict.fromkeys(runs)) == ["first", "second", "end"]
+    with queen.consume(name, handle, group="g", lease_seconds=2):
+        assert queen.wait_for(name, "g", timeout=120) == "completed"
+    assert len(runs) <= 4 * jobs
 
 
 @pytest.mark.parametrize("stubborn", [False, True])
