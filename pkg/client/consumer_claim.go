@@ -27,6 +27,8 @@ type claim struct {
 	lost, paused atomic.Bool
 	// waitLogged limits the warning about a suspect that waits for other queues to one.
 	waitLogged atomic.Bool
+	// counts is set while an expiry of its lease would count towards maxDeliveries.
+	counts atomic.Bool
 	// latest is the last call of the handler, or nil before the first.
 	latest atomic.Pointer[handlerCall]
 

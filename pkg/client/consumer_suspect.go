@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"net/http"
 	"sync"
 	"time"
@@ -163,15 +164,31 @@ func (c *Consumer) isolateLease(p *claim, shared bool) (mustRunAlone bool) {
 		State        string
 		MustRunAlone bool
 	}
-	body := struct {
-		partitionLease
-		Shared bool `json:"shared,omitempty"`
-	}{p.partitionLease(), shared}
-	request := Request{Method: http.MethodPost, Path: "/api/v1/leases/isolate", Body: body, Idempotent: true}
+	request := Request{Method: http.MethodPost, Path: isolatePath, Body: isolation{partitionLease: p.partitionLease(), Shared: shared}, Idempotent: true}
+	p.counts.Store(true) // The response may be lost.
 	if err := c.client.Do(p.ctx, request, &response); err == nil {
 		c.applyState(p, response.State)
 	} else if p.ctx.Err() == nil {
 		c.log.WarnContext(p.ctx, "queen: a suspect was not isolated, so a crash will not count against it", p.messages[0].logAttributes("error", err)...)
 	}
 	return response.MustRunAlone
+}
+
+const isolatePath = "/api/v1/leases/isolate"
+
+type isolation struct {
+	partitionLease
+	Shared   bool `json:"shared,omitempty"`
+	Stopping bool `json:"stopping,omitempty"`
+}
+
+// reportStop ends the isolation of a claim, because a process that is killed during its stop has not crashed. After a
+// failure, the next call repeats it.
+func (c *Consumer) reportStop(ctx context.Context, p *claim) {
+	if p.counts.Swap(false) {
+		c.writing.Go(func() {
+			request := Request{Method: http.MethodPost, Path: isolatePath, Body: isolation{partitionLease: p.partitionLease(), Stopping: true}, MaxAttempts: 1}
+			p.counts.Store(c.client.Do(ctx, request, nil) != nil)
+		})
+	}
 }

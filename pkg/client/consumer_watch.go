@@ -13,6 +13,8 @@ const (
 	// watchInterval is how often a consumer looks at its claims. It leaves out those younger than half of
 	// it, so fast handlers cause no request.
 	watchInterval = time.Second
+	// A stop that lasts for longStopTicks such intervals is logged, because it would look like a hang.
+	longStopTicks = 3
 	// checkTimeout keeps a broker that does not respond from delaying the next checks for long.
 	checkTimeout = 5 * time.Second
 	// maxCheckedLeases is the broker's limit for one request.
@@ -33,12 +35,20 @@ func (p *claim) partitionLease() partitionLease {
 
 // watch reports hung handlers, and stops the claims that an operator has paused or ended, until ctx ends.
 func (c *Consumer) watch(ctx context.Context) {
-	for sleep(ctx, watchInterval) {
+	for stopTicks := 0; sleep(ctx, watchInterval); {
 		claims := c.claimsOlderThan(watchInterval / 2)
 		for _, p := range claims {
 			c.reportSlowHandler(p)
 		}
 		claims = slices.DeleteFunc(claims, func(p *claim) bool { return p.lost.Load() })
+		if c.stopping.Err() != nil {
+			for _, p := range claims {
+				c.reportStop(ctx, p)
+			}
+			if stopTicks++; stopTicks == longStopTicks && c.running.Load() > 0 {
+				c.log.WarnContext(ctx, "queen: the stop waits for running handlers", "handlers", c.running.Load())
+			}
+		}
 		c.writeOverdueProgress(ctx, claims)
 		for some := range slices.Chunk(claims, maxCheckedLeases) {
 			err := c.checkLeases(ctx, some)

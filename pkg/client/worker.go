@@ -96,7 +96,8 @@ func (c *Consumer) name() string {
 }
 
 // Run consumes until the worker is stopped, and returns when all handlers have returned and their results are written.
-// The end of ctx acts as [Worker.Stop], so pass one from signal.NotifyContext. Handlers see its values.
+// The end of ctx acts as [Worker.Stop], so pass one from signal.NotifyContext. Handlers see its values. To limit the stop,
+// call [Worker.StopAndCancel], which may leave handlers running.
 //
 // Run returns nil after a stop. An error that ends one of the consumers, as in [Consumer.Run], stops all and is returned.
 func (w *Worker) Run(ctx context.Context) error {

@@ -235,7 +235,7 @@ CREATE OR REPLACE FUNCTION queen.log_isolate_lease_v1(p_tenant UUID, p_worker TE
 RETURNS TEXT
 LANGUAGE sql
 AS $$
-    SELECT queen.log_isolate_lease_v2(p_tenant, p_worker, p_pid, p_group, FALSE)
+    SELECT queen.log_isolate_lease_v2(p_tenant, p_worker, p_pid, p_group, FALSE, FALSE)
 $$;
 
 CREATE OR REPLACE FUNCTION queen.log_wait_begin_v1(

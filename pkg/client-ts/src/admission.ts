@@ -220,6 +220,7 @@ export class Admission {
   /** Makes a crash count against the suspect. It reports whether the broker requires the whole process for that. */
   async #mark(claim: Claim, shared: boolean): Promise<boolean> {
     if (!claim.mayBegin || this.stopping.isSet) return false;
+    claim.isolated = true; // The response may be lost.
     try {
       const { json } = await this.transport.send<{ state: string; mustRunAlone?: boolean }>({
         method: "POST",

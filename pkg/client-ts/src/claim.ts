@@ -26,6 +26,8 @@ const ACKED_SINGLY = 16;
 export class Claim implements Source {
   readonly lost = new Flag();
   paused = false;
+  /** An expiry of its lease would count towards `maxDeliveries`. */
+  isolated = false;
   readonly delivery: Delivery;
   /** It has waited for the acks of redeliveries, which extends the time in which it must begin. */
   waitedForAcks = false;

@@ -93,7 +93,7 @@ export class QueueConsumer {
   /** Resolves after the stop, when all results are written. */
   async run(): Promise<void> {
     this.#spawn(this.#begin());
-    const watching = this.#watcher.run(this.#finished);
+    const watching = this.#watcher.run(this.stopping, this.#finished);
     await sleep(Infinity, this.stopping);
     void sleep(POP_WAIT_MS + GRACE_MS, this.#finished).then(() => this.#abortPops.set());
     while (this.#tasks.size > 0) await Promise.all(this.#tasks);

@@ -10,6 +10,8 @@ import { type Flag, now, sleep } from "./wait.js";
 
 /** Claims younger than half of it are left out, so fast handlers cause no request. */
 const INTERVAL_MS = 1000;
+/** A stop that lasts for this many intervals is logged, because it would look like a hang. */
+const LONG_STOP_TICKS = 3;
 const CHECK_TIMEOUT_MS = 5000;
 /** The broker's limit for one request. */
 const MAX_CHECKED_LEASES = 1000;
@@ -38,16 +40,20 @@ export class Watcher {
     this.leaseTime = new LeaseTime(settings.leaseMs);
   }
 
-  async run(until: Flag): Promise<void> {
-    await Promise.all([this.#watchClaims(until), this.#watchEventLoop(until)]);
+  async run(stopping: Flag, until: Flag): Promise<void> {
+    await Promise.all([this.#watchClaims(stopping, until), this.#watchEventLoop(until)]);
   }
 
-  async #watchClaims(until: Flag): Promise<void> {
-    while (!until.isSet) {
+  async #watchClaims(stopping: Flag, until: Flag): Promise<void> {
+    for (let stopTicks = 0; !until.isSet;) {
       await sleep(INTERVAL_MS, until);
       const old = [...this.claims].filter((claim) => now() - claim.lease.received >= INTERVAL_MS / 2);
       for (const claim of old) this.#reportSlowHandler(claim);
       const live = old.filter((claim) => !claim.lost.isSet);
+      for (const claim of live) if (stopping.isSet && claim.isolated) this.#reportStop(claim, until);
+      if (stopping.isSet && ++stopTicks === LONG_STOP_TICKS && old.length > 0) {
+        this.settings.log("warn", "the stop waits for running handlers", { handlers: old.length });
+      }
       const progress = live.flatMap((claim) => claim.takeProgress());
       // The last acks of each claim cover these too, so a failure needs no repeat.
       if (progress.length > 0) this.acks.send(progress).catch(() => {});
@@ -84,6 +90,15 @@ export class Watcher {
       "a handler is still running and holds up its partition; handlerTimeout limits that",
       values,
     );
+  }
+
+  /** A process that is killed during its stop has not crashed. After a failure, the next interval repeats this. */
+  #reportStop(claim: Claim, abort: Flag): void {
+    const body = JSON.stringify({ ...claim.address, stopping: true });
+    claim.isolated = false;
+    this.contact.transport
+      .send({ method: "POST", path: "/api/v1/leases/isolate", body, idempotent: true, attempts: 1, abort })
+      .catch(() => (claim.isolated = true));
   }
 
   async #check(claims: Claim[], abort: Flag): Promise<void> {

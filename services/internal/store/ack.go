@@ -173,11 +173,17 @@ func (s *Store) LeaseStates(ctx context.Context, tenant uuid.UUID, leases []Curs
 // LastDelivery means that a held lease was not isolated, because it is shared and its expiry would give the message up.
 const LastDelivery = "last"
 
+// Isolation is a lease whose message runs alone. Shared limits that to its queue, and Stopping ends it.
+type Isolation struct {
+	CursorLease
+	Shared, Stopping bool
+}
+
 // IsolateLease makes an expiry of a held lease count against its message, and returns the state of the
 // lease (log_isolate_lease_v2), or LastDelivery. It returns ErrLocked instead of waiting for the cursor.
-func (s *Store) IsolateLease(ctx context.Context, tenant uuid.UUID, l CursorLease, shared bool) (state string, err error) {
-	err = sqlcall.For(s.db, tenant).Row(ctx, "isolate lease", `SELECT queen.log_isolate_lease_v2($1, $2, $3, $4, $5)`,
-		[]any{tenant, l.Worker, l.PartitionID, l.Group, shared}, &state)
+func (s *Store) IsolateLease(ctx context.Context, tenant uuid.UUID, l Isolation) (state string, err error) {
+	err = sqlcall.For(s.db, tenant).Row(ctx, "isolate lease", `SELECT queen.log_isolate_lease_v2($1, $2, $3, $4, $5, $6)`,
+		[]any{tenant, l.Worker, l.PartitionID, l.Group, l.Shared, l.Stopping}, &state)
 	switch state {
 	case "locked":
 		return "", sqlcall.ErrLocked

@@ -15,20 +15,24 @@ type Lease struct {
 // Isolation is a lease whose message runs alone.
 type Isolation struct {
 	Lease
-	Shared bool // only within its queue
+	Shared   bool // only within its queue
+	Stopping bool // its process has begun to stop, which ends the isolation
 }
 
 var (
 	besideLease    = append([]string{KindTransactionID, "offset"}, poppedMembers...)
 	leaseNames     = NewNames(KindLease, KindPartitionID, KindGroup).Ignoring(besideLease...)
-	isolationNames = NewNames(KindLease, KindPartitionID, KindGroup, "shared").Ignoring(besideLease...)
+	isolationNames = NewNames(KindLease, KindPartitionID, KindGroup, "shared", "stopping").Ignoring(besideLease...)
 	leasesNames    = NewNames("leases")
 )
 
 // ReadIsolation reads the body of POST /api/v1/leases/isolate.
 func ReadIsolation(body []byte) (Isolation, Warnings, error) {
 	f := ReadObject(body, isolationNames)
-	isolation := Isolation{leaseOf(f), f.Bool("shared", false)}
+	isolation := Isolation{leaseOf(f), f.Bool("shared", false), f.Bool("stopping", false)}
+	if isolation.Shared && isolation.Stopping {
+		f.Reject("stopping", "it ends an isolation, so it excludes shared")
+	}
 	return isolation, f.Warnings(), f.err
 }
 

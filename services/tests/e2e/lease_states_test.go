@@ -63,6 +63,13 @@ func TestEveryKindOfPopReportsAttemptsAndSuspects(t *testing.T) {
 				o.requireResponse("leases/isolate", suspect, http.StatusOK, want)
 				o.b.DB.ExpireLeases(t, o.queue)
 			}
+			last := pop(`[[2,true]]`)[0]
+			o.requireResponse("leases/isolate", last, http.StatusOK, `{"state":"held"}`)
+			last["stopping"], last["shared"] = true, true
+			o.requireResponse("leases/isolate", last, http.StatusBadRequest, "excludes shared")
+			delete(last, "shared")
+			o.requireResponse("leases/isolate", last, http.StatusOK, `{"state":"held"}`)
+			o.b.DB.ExpireLeases(t, o.queue) // Nor does one during a stop.
 			o.requireResponse("ack", pop(`[[2,true]]`)[0], http.StatusOK, `"success":true`)
 		})
 	}

@@ -157,7 +157,9 @@ $$;
 --
 -- With p_shared the consumer also runs messages of other queues, which may cause the crash. Such an expiry must not
 -- give the message up, so if it would, nothing changes and the result is 'last'.
-CREATE OR REPLACE FUNCTION queen.log_isolate_lease_v2(p_tenant UUID, p_worker TEXT, p_pid UUID, p_group TEXT, p_shared BOOLEAN)
+--
+-- p_stopping reverses the call, because a process that is killed during its stop has not crashed.
+CREATE OR REPLACE FUNCTION queen.log_isolate_lease_v2(p_tenant UUID, p_worker TEXT, p_pid UUID, p_group TEXT, p_shared BOOLEAN, p_stopping BOOLEAN)
 RETURNS TEXT
 LANGUAGE plpgsql VOLATILE
 SET enable_seqscan = off
@@ -169,7 +171,7 @@ DECLARE
     v_count  INTEGER;
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
-    IF v_state <> 'held' THEN
+    IF v_state = 'ended' OR v_state = 'paused' AND NOT p_stopping THEN
         RETURN v_state;
     END IF;
     SELECT c.conflated OR c.attempt_offset = c.batch_end, CASE WHEN c.expired_offset = c.batch_end THEN c.expired_count ELSE 0 END INTO v_single, v_count
@@ -182,7 +184,7 @@ BEGIN
     ELSIF p_shared AND v_count + 1 >= (SELECT NULLIF((p.queue).max_deliveries, 0) FROM queen.log_candidate_v1(p_pid, NULL, NULL) AS p) THEN
         RETURN 'last';
     END IF;
-    UPDATE queen.log_consumers AS c SET alone = TRUE WHERE c.partition_id = p_pid AND c.consumer_group = p_group;
+    UPDATE queen.log_consumers AS c SET alone = NOT p_stopping WHERE c.partition_id = p_pid AND c.consumer_group = p_group;
     RETURN v_state;
 END
 $$;

@@ -159,6 +159,7 @@ class Admission:
     def _tell_broker(self, claim: Claim, shared: bool) -> bool:
         """Returns whether the suspect must first be alone in the whole process."""
         body = encode(claim.address | ({"shared": True} if shared else {}))
+        claim.isolated = True  # The response may be lost.
         try:
             response = self._dispatcher.contact.send("POST", "/api/v1/leases/isolate", body, expect="state").json
         except QueenError as error:

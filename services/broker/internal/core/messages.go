@@ -27,7 +27,7 @@ type Acker interface {
 	Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error)
 	Extend(ctx context.Context, tenant uuid.UUID, leaseID string, seconds int, check settle.CursorCheck) (wire.ExtendResult, error)
 	LeaseStates(ctx context.Context, tenant uuid.UUID, leases []store.CursorLease) ([]string, error)
-	Isolate(ctx context.Context, tenant uuid.UUID, lease store.CursorLease, shared bool) (string, error)
+	Isolate(ctx context.Context, tenant uuid.UUID, lease store.Isolation) (string, error)
 }
 
 // Popper returns either the result of a pop or a handle to the waiting pop.
@@ -134,14 +134,14 @@ func (s *Messages) CheckLeases(ctx context.Context, call *entry.Call, leases []s
 }
 
 // Isolate records that a consumer handles nothing but the message of a lease, and returns the lease's state.
-func (s *Messages) Isolate(ctx context.Context, call *entry.Call, lease store.CursorLease, shared bool) (string, error) {
+func (s *Messages) Isolate(ctx context.Context, call *entry.Call, lease store.Isolation) (string, error) {
 	if err := call.Enter(entry.Isolate); err != nil {
 		return "", err
 	}
 	if err := call.CheckIDs(ctx, lease.PartitionID); err != nil {
 		return "", err
 	}
-	state, err := s.Acks.Isolate(ctx, call.Tenant, lease, shared)
+	state, err := s.Acks.Isolate(ctx, call.Tenant, lease)
 	if errors.Is(err, store.ErrSeveralMessages) {
 		return "", wire.Invalid("%v; only a single message, such as a suspect, can be isolated", err)
 	}

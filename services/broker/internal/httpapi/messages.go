@@ -152,7 +152,7 @@ func (a *API) isolateLease(c *Exchange) error {
 	if err != nil {
 		return err
 	}
-	state, err := a.Messages.Isolate(c.Ctx(), c.Call, cursorLease(lease.Lease), lease.Shared)
+	state, err := a.Messages.Isolate(c.Ctx(), c.Call, store.Isolation{CursorLease: cursorLease(lease.Lease), Shared: lease.Shared, Stopping: lease.Stopping})
 	switch {
 	case err != nil:
 		return err

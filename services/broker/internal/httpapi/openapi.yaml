@@ -456,6 +456,7 @@ paths:
                 partitionId: {type: string, format: uuid}
                 consumerGroup: {type: string, description: The default is `__QUEUE_MODE__`.}
                 shared: {type: boolean, description: Messages of other queues run beside it.}
+                stopping: {type: boolean, description: "The process has begun to stop and may be killed, so an expiry no longer counts. It excludes `shared`."}
       responses:
         "200":
           description: The state of the lease.

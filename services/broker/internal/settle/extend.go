@@ -137,7 +137,7 @@ func (s *Service) LeaseStates(ctx context.Context, tenant uuid.UUID, leases []st
 }
 
 // Isolate makes an expiry of a held lease count against its message, and returns the state of the lease.
-func (s *Service) Isolate(ctx context.Context, tenant uuid.UUID, lease store.CursorLease, shared bool) (state string, err error) {
+func (s *Service) Isolate(ctx context.Context, tenant uuid.UUID, lease store.Isolation) (state string, err error) {
 	deadline := time.Now().Add(s.deadline)
 	err = dbcall.WhileLocked(ctx, deadline, func(time.Duration) error {
 		release, err := s.Admission.Acquire(ctx, limits.ClassAck)
@@ -146,7 +146,7 @@ func (s *Service) Isolate(ctx context.Context, tenant uuid.UUID, lease store.Cur
 		}
 		defer release()
 		return dbcall.Retry(ctx, deadline, func(ctx context.Context) (err error) {
-			state, err = s.Store.IsolateLease(ctx, tenant, lease, shared)
+			state, err = s.Store.IsolateLease(ctx, tenant, lease)
 			return err
 		})
 	})

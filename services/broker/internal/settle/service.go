@@ -49,7 +49,7 @@ type Store interface {
 	HasOtherTenants(ctx context.Context) (bool, error)
 	OwnedPartitions(ctx context.Context, tenant uuid.UUID, partitions []uuid.UUID) ([]uuid.UUID, error)
 	LeaseStates(ctx context.Context, tenant uuid.UUID, leases []store.CursorLease) ([]string, error)
-	IsolateLease(ctx context.Context, tenant uuid.UUID, lease store.CursorLease, shared bool) (string, error)
+	IsolateLease(ctx context.Context, tenant uuid.UUID, lease store.Isolation) (string, error)
 	RenewCursors(ctx context.Context, worker string, seconds int, at []store.CursorKey, wait bool) (store.Renewal, error)
 }
 

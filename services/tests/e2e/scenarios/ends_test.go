@@ -74,6 +74,35 @@ func abandonedAtStops(r *run) {
 	require.Empty(r.t, r.deadLetters())
 }
 
+// Kubernetes kills a process whose stop takes too long. That is no crash of the message.
+func killedDuringStops(r *run) {
+	r.configure(`{"maxDeliveries":1,"retryLimit":0}`)
+	r.fill(1, "p")
+	counts := func() bool {
+		return harness.Value[bool](r.t, r.DB, `SELECT c.alone IS TRUE FROM queen.log_consumers c JOIN queen.log_partitions p ON p.id = c.partition_id
+			JOIN queen.queues q ON q.id = p.queue_id WHERE q.name = $1`, r.queue)
+	}
+	for round := range 3 {
+		called := make(chan struct{}, 9)
+		w := r.start(func(c *call) step {
+			called <- struct{}{}
+			c.until(nil)
+			return complete(c)
+		}, consumer{LeaseSeconds: 3600})
+		next(r, called)
+		require.Equal(r.t, round > 0, counts())
+		w.signal()
+		r.await("the broker knows of the stop", func() bool { return !counts() })
+		w.crash()
+		r.DB.ExpireLeases(r.t, r.queue)
+	}
+
+	r.start(complete, consumer{})
+	r.awaitCommitted(0, "p")
+	require.Equal(r.t, "0 0 0 0", r.handled("p"))
+	require.Empty(r.t, r.deadLetters())
+}
+
 // finishedWork has a quick job in the partition "a", and then one in the given partition that always ends its lease.
 // Acks are slow, so only an SDK that waits for them makes progress.
 func finishedWork(partition string, freeze bool) func(*run) {

@@ -21,6 +21,7 @@ func waitingScenarios() []scenario {
 		{"an outage of 5 s downstream", nil, downstreamOutage},
 		{"a connection that closed while the process was frozen", nil, frozenProcess},
 		{"three stops that abandon a handler", nil, abandonedAtStops},
+		{"three kills during a stop", nil, killedDuringStops},
 		{"a long job beside another queue's crashes with maxDeliveries 1", nil, longJobBesideCrashes(1)},
 		{"a long job beside another queue's crashes with maxDeliveries 3", nil, longJobBesideCrashes(3)},
 	}

@@ -7362,6 +7362,8 @@ export interface operations {
                     consumerGroup?: string;
                     /** @description Messages of other queues run beside it. */
                     shared?: boolean;
+                    /** @description The process has begun to stop and may be killed, so an expiry no longer counts. It excludes `shared`. */
+                    stopping?: boolean;
                 };
             };
         };
