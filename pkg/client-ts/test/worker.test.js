@@ -38,7 +38,7 @@ test("a queue's options come before its job type's, and those before the worker'
   const worker = queen.worker({ group: "worker", leaseSeconds: 3, batchSize: 4, concurrency: 5 });
   worker.handle({ queue: job, group: "own", leaseSeconds: undefined }, () => {}).start();
   const { url } = await until(() => requests[0]).finally(worker.stop);
-  assert.match(url.search, /consumerGroup=own&leaseSeconds=2&.*batch=4&partitions=5/);
+  assert.match(url.search, /consumerGroup=own&.*batch=4&partitions=5&leaseSeconds=2&/);
 });
 
 test("queueOptions are set before the first pop, also through an outage", async () => {
