@@ -136,8 +136,8 @@ func TestFindingsWarnBeforeARedriveOfDelayedDuplicates(t *testing.T) {
 	require.Equal(t, map[string]bool{"failed": false, "sent": true}, warned)
 }
 
+// It runs alone, because beside other tests a report on 10,000 queues can outlast its deadline.
 func TestFindingsStayBoundedWithManyQueues(t *testing.T) {
-	t.Parallel()
 	b := harness.StartOne(t)
 	items := make([]harness.Item, 1000)
 	for i := range items {
@@ -154,7 +154,9 @@ func TestFindingsStayBoundedWithManyQueues(t *testing.T) {
 
 	const note = "Only 10000 queues were checked for retention."
 	b.DB.Exec(t, `INSERT INTO queen.queues (tenant_id, name) SELECT tenant_id, name || '-' || n FROM queen.queues, generate_series(1, 9) AS n`)
-	require.NotContains(t, freshFindings(t, b.Client, "").Notes, note)
+	atLimit := freshFindings(t, b.Client, "")
+	require.Contains(t, atLimit.Passed, "retention")
+	require.NotContains(t, atLimit.Notes, note)
 	b.Configure(t, "one-more", `{}`)
 	require.Contains(t, freshFindings(t, b.Client, "").Notes, note)
 }

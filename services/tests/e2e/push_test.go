@@ -177,8 +177,8 @@ func TestPushTakesThousandsOfItemsAtOnce(t *testing.T) {
 	require.Equal(t, numbers(0, 2000), b.Pop(t, q, "batch=5000").Payloads())
 }
 
+// It runs alone, because beside other tests the push of 20 MiB takes twelve times as long, and may time out.
 func TestLargePushToOnePartitionIsSplitAndStaysInOrder(t *testing.T) {
-	t.Parallel()
 	b, q := shared(t)
 	items, want := make([]harness.Item, 20), make([]string, 20)
 	for i := range items {
