@@ -102,7 +102,7 @@ func TestAHandlerThatHangsIsReported(t *testing.T) {
 	require.Equal(t, [][]any{{"running", "pod-1", 0.0}}, stuck())
 	require.Equal(t, [][]any{{"leased", true}}, o.rows("cursors", "cursors", "state", "longRunning"))
 	require.Equal(t, [][]any{{"pod-1", 1.0}}, o.rows("workers", "workers", "name", "longRunning"))
-	require.Contains(t, o.b.Get(t, "/api/v1/findings?maxLagMs=1").String(), `worker \"pod-1\" has acknowledged nothing for 2m`)
+	require.Contains(t, o.b.Get(t, "/api/v1/findings?fresh=true&maxLagMs=1").String(), `worker \"pod-1\" has acknowledged nothing for 2m`)
 
 	o.requireResponse("ack", first, http.StatusOK, `"success":true`)
 	require.Empty(t, stuck(), "progress ends it")
