@@ -165,17 +165,22 @@ var ephemeralBehaviour = map[string]func(t *testing.T, q ephemeralQueue){
 		}
 	},
 	"a waiting pop does not create a deleted queue": func(t *testing.T, q ephemeralQueue) {
-		q.configure(`{"maxLength":2}`)
-		waiting := q.park("g", "")
-		// A pop joins its group just before it waits. One that is deleted in between counts as a later pop.
+		// A pop joins its group just before it waits. After a deletion in between, it may or may not create
+		// the queue again, so each attempt has a new queue.
 		harness.Eventually(t, ephemeralTimeout, "a deletion beside the waiting pop", func() bool {
-			return strings.Contains(string(q.delete().Body), `"pollingGroups":["g"]`)
+			q.name = queueName(t)
+			q.configure(`{"maxLength":2}`)
+			waiting := q.park("g", "")
+			waited := strings.Contains(string(q.delete().Body), `"pollingGroups":["g"]`)
+			if waited {
+				for range 5 {
+					q.fails(q.tryDepth(""), http.StatusNotFound, "ephemeral_queue_not_found")
+				}
+			}
+			q.push("", "1")
+			require.Equal(t, "1", waiting().String())
+			return waited
 		})
-		for range 5 {
-			q.fails(q.tryDepth(""), http.StatusNotFound, "ephemeral_queue_not_found")
-		}
-		q.push("", "1")
-		require.Equal(t, "1", waiting().String())
 	},
 	"options are stored as sent, lowered in force and replaced whole": func(t *testing.T, q ephemeralQueue) {
 		res := q.configure(`{"max_length":"10001","leaseSeconds":86400,"policy":"dropOldest"}`)
