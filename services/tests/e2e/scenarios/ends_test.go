@@ -88,7 +88,7 @@ func killedDuringStops(r *run) {
 			called <- struct{}{}
 			c.until(nil)
 			return complete(c)
-		}, consumer{LeaseSeconds: 3600})
+		}, consumer{LeaseSeconds: crashLease})
 		next(r, called)
 		require.Equal(r.t, round > 0, counts())
 		w.signal()
