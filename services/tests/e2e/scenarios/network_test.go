@@ -128,7 +128,7 @@ func unavailableBroker(r *run) {
 
 // The process finds the next step and the end of its connection at the same moment.
 func frozenProcess(r *run) {
-	server := r.proxy(func(*request) *reply { return nil })
+	disconnect := r.proxy(func(*request) *reply { return nil })
 	w, incr := r.start(nil), step{Op: opIncr, Queue: strings.ToLower(r.queue)}
 	require.Equal(r.t, "done", w.do(incr))
 	for _, length := range []time.Duration{6 * time.Second, 100 * time.Millisecond} {
@@ -136,7 +136,7 @@ func frozenProcess(r *run) {
 		w.frozen(func() {
 			time.Sleep(length)
 			c.send(incr)
-			server.CloseClientConnections()
+			disconnect()
 		})
 		require.Equal(r.t, "done", next(r, c.results), "after %s", length)
 	}

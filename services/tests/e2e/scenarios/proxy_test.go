@@ -3,6 +3,7 @@ package scenarios
 import (
 	"bytes"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -66,9 +67,10 @@ type reply struct {
 }
 
 // proxy makes a proxy the only URL of the next adapters. It forwards the requests for which decide returns nil.
-func (r *run) proxy(decide func(*request) *reply) *httptest.Server {
+// The returned function ends the connections that it has accepted.
+func (r *run) proxy(decide func(*request) *reply) (disconnect func()) {
 	broker := r.forwarder(nil)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, received *http.Request) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, received *http.Request) {
 		var body bytes.Buffer
 		_, _ = body.ReadFrom(received.Body) // The broker rejects a part of a body.
 		q := &request{received, body.String(), broker}
@@ -87,9 +89,18 @@ func (r *run) proxy(decide func(*request) *reply) *httptest.Server {
 		w.WriteHeader(own.status)
 		_, _ = io.WriteString(w, own.body)
 	}))
+	var connections sync.Map
+	server.Config.ConnState = func(c net.Conn, _ http.ConnState) { connections.Store(c, nil) }
+	server.Start()
 	r.t.Cleanup(server.Close)
 	r.urls = []string{server.URL}
-	return server
+	return func() {
+		// Close alone sends nothing while an adapter that is being started has a copy of the socket.
+		for c := range connections.Range {
+			_ = c.(*net.TCPConn).CloseWrite() // It may be closed already.
+		}
+		server.CloseClientConnections()
+	}
 }
 
 // outage is a proxy that responds to all requests itself while it is on.

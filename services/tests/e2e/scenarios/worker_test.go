@@ -139,7 +139,10 @@ func (w *worker) awaitHealth(want string) {
 
 // frozen stops the process while a function runs.
 func (w *worker) frozen(meanwhile func()) {
-	_ = w.command.Process.Signal(syscall.SIGSTOP) // It may have ended.
+	if w.command.Process.Signal(syscall.SIGSTOP) == nil { // It may have ended.
+		// Its threads go on until one of them has taken the signal.
+		_, _ = syscall.Wait4(w.command.Process.Pid, nil, syscall.WUNTRACED, nil)
+	}
 	meanwhile()
 	_ = w.command.Process.Signal(syscall.SIGCONT)
 }
