@@ -144,8 +144,8 @@ func pushText(t *testing.T, b *harness.Broker, queue, partition string, n, size 
 	b.PushQueued(t, items...)
 }
 
+// It runs alone, because beside other tests its large responses may time out.
 func TestFetchKeepsItsByteLimits(t *testing.T) {
-	t.Parallel()
 	b, q := shared(t)
 	for range 3 {
 		pushText(t, b, q, "small", 4, 1000)
@@ -175,8 +175,8 @@ func TestFetchKeepsItsByteLimits(t *testing.T) {
 	}
 }
 
+// It runs alone, because beside other tests its large responses may time out.
 func TestFetchServesRecordsAboveItsLimitInTurn(t *testing.T) {
-	t.Parallel()
 	b, q := shared(t)
 	pushText(t, b, q, "huge", 1, 17<<20)
 	b.PushEach(t, q, "tiny", 1)

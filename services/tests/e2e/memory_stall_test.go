@@ -74,8 +74,8 @@ func TestStalledHTTP2ConnectionIsClosed(t *testing.T) {
 	}
 }
 
+// It runs alone, because beside other tests its forwarded responses can take longer than a call between brokers may.
 func TestWaitingEphemeralPopsStayWithinTheBudgets(t *testing.T) {
-	t.Parallel()
 	b := harness.StartSetup(t, harness.Setup{Brokers: 2, Env: []string{
 		"QUEEN_MAX_INFLIGHT_BYTES=67108864", "QUEEN_MAX_PARKED_POPS=120", "QUEEN_EPHEMERAL_REQUIRE_GRANT=false",
 	}})
