@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
@@ -22,12 +23,10 @@ import (
 //   - FOR KEY SHARE SKIP LOCKED of a row that was updated since the statement began follows
 //     its newer versions, and waits for a transaction that has locked them.
 
-// deletion starts the deletion of queue q.
+// deletion starts the deletion of queue q. These tests call procedures directly, because the broker's
+// call releases its locks after a short wait and tries again, which would also hide a deadlock.
 func (b *popBench) deletion(group *errgroup.Group) {
-	group.Go(func() error {
-		_, err := b.store.DeleteQueue(b.t.Context(), store.DefaultTenant(), "q")
-		return err
-	})
+	group.Go(func() error { return b.Try(`SELECT queen.delete_queue_v1('q')`) })
 }
 
 // promptly runs a statement that must not wait for a lock.
@@ -161,7 +160,7 @@ func TestAGroupsDeletionThatWaitsForACursorHoldsNoRecord(t *testing.T) {
 	release := b.hold(`SELECT FROM queen.log_consumers FOR UPDATE`)
 	var group errgroup.Group
 	group.Go(func() error {
-		return failure(b.store.DeleteGroupStep(t.Context(), store.DefaultTenant(), "q", "g", true, admin.GroupStep{}))
+		return b.Try(`SELECT queen.log_delete_group_step_v1('g', 'q', TRUE, $1, $2, $3, 0)`, store.DefaultTenant(), uuid.Nil, admin.GroupStepLanes)
 	})
 	b.waiting(1)
 	b.promptly(`SELECT FROM queen.consumer_groups_metadata FOR UPDATE`)
