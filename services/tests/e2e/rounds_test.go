@@ -149,7 +149,8 @@ func TestARoundServesTheOthersOfARequestThatCannotProceed(t *testing.T) {
 
 func TestIdleGroupsAddNoQueries(t *testing.T) {
 	t.Parallel()
-	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
+	// On a slow machine, the periodic rescans of a hundred groups would leave no pause of three polls.
+	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: []string{"QUEEN_HOTLIST_RESEED_MS=86400000"}})
 	const queues, groups = 20, 5
 	var pops []*parked
 	for n := range queues * groups {
