@@ -47,7 +47,7 @@ func TestWithheldStatisticsCostOnlyTheirMetrics(t *testing.T) {
 	for _, path := range []string{"/health", "/api/v1/status", "/api/v1/resources/queues", "/api/v1/resources/overview"} {
 		require.Equal(t, http.StatusOK, b.Get(t, path).Status, path)
 	}
-	require.Contains(t, harness.Families(t, b.Client), "queen_dlq_depth")
+	require.Zero(t, b.Metric(t, `queen_dlq_depth{scope="cluster"}`))
 	require.Empty(t, freshFindings(t, b.Client, "").Failed)
 }
 

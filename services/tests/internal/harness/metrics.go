@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"net/http"
 	"strconv"
-	"strings"
 	"testing"
+	"time"
 
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
@@ -20,19 +20,19 @@ func (b *Broker) Metric(t testing.TB, name string) float64 {
 	return metric(t, b.Client, name)
 }
 
+// metric waits for the series, because one that comes from the database is absent until a read of
+// it has succeeded.
 func metric(t testing.TB, c *Client, name string) float64 {
 	t.Helper()
-	for line := range strings.Lines(string(scrape(t, c))) {
-		value, found := strings.CutPrefix(line, name+" ")
-		if !found {
-			continue
-		}
-		v, err := strconv.ParseFloat(strings.TrimSpace(value), 64)
-		require.NoError(t, err, line)
-		return v
-	}
-	require.Fail(t, "no such metric", name)
-	return 0
+	var rest []byte
+	Eventually(t, time.Minute, "the metric "+name, func() (found bool) {
+		_, rest, found = bytes.Cut(scrape(t, c), []byte("\n"+name+" "))
+		return found
+	})
+	value, _, _ := bytes.Cut(rest, []byte("\n"))
+	v, err := strconv.ParseFloat(string(value), 64)
+	require.NoError(t, err, name)
+	return v
 }
 
 func scrape(t testing.TB, c *Client) []byte {

@@ -22,10 +22,16 @@ const (
 	// Timeout is how long a scrape waits for a refresh if the cached result is younger than Old. A
 	// slower refresh benefits the next scrape.
 	Timeout = 20 * time.Millisecond
-	// Old is the age of the cached result at which a scrape waits for the full refresh.
+	// Old is the age of the cached result at which a scrape waits up to MaxWait for the refresh.
 	Old = 30 * time.Second
-	// ReadTimeout limits the database call, including the wait for a connection.
-	ReadTimeout = time.Second
+	// MaxWait is well below Prometheus's scrape timeout, so that a database that does not respond
+	// leaves the broker's own metrics available.
+	MaxWait = 3 * time.Second
+	// ReadTimeout limits a refresh, including the wait for a connection. It is longer than MaxWait
+	// because alerts need these metrics most while the database is slow.
+	ReadTimeout = 10 * time.Second
+	// MaxAge is the age at which a cached result is no longer reported.
+	MaxAge = 5 * time.Minute
 	// logInterval is the minimum time between two log lines about a failure.
 	logInterval = 30 * time.Second
 )
@@ -97,7 +103,7 @@ type reading struct {
 // NewScrape registers the metrics.
 func NewScrape(maxQueues int, deps ScrapeDeps) *Scrape {
 	s := &Scrape{ScrapeDeps: deps, maxQueues: maxQueues, errors: logging.Quiet{Every: logInterval}}
-	s.refresher = dbcall.NewRefresher(ReadTimeout, ReadTimeout, s.refresh)
+	s.refresher = dbcall.NewRefresher(MaxWait, ReadTimeout, s.refresh)
 	s.last.Store(&reading{})
 	g := meters.NewGroup(deps.Meter)
 	in := newInstruments(g)
@@ -136,6 +142,9 @@ func (s *Scrape) current(ctx context.Context) (known *snapshot, shown map[string
 		}
 		s.refresher.Request().Wait(ctx)
 		last = s.last.Load()
+	}
+	if time.Since(last.at) >= MaxAge {
+		return nil, last.shown
 	}
 	return last.known, last.shown
 }

@@ -184,9 +184,36 @@ func TestHangingDatabaseTimesOut(t *testing.T) {
 		b.db.takes = time.Hour
 		began := time.Now()
 		got := b.collect(t)
-		require.Equal(t, reports.ReadTimeout, time.Since(began))
+		require.Equal(t, reports.MaxWait, time.Since(began))
 		require.InDelta(t, 0, got["queen.file_buffer_db_healthy"], 0)
 	})
+}
+
+func TestSlowDatabaseKeepsItsMetrics(t *testing.T) {
+	for name, c := range map[string]struct {
+		takes, interval time.Duration
+		reported        bool
+	}{
+		"frequent scrapes":       {reports.ReadTimeout - 1, 15 * time.Second, true},
+		"rare scrapes":           {reports.ReadTimeout - 1, time.Minute, true},
+		"beyond ReadTimeout":     {reports.ReadTimeout + 1, 15 * time.Second, false},
+		"result before MaxAge":   {2 * reports.MaxWait, reports.MaxAge - 1, true},
+		"result at MaxAge":       {2 * reports.MaxWait, reports.MaxAge, false},
+		"refresh before MaxWait": {reports.MaxWait - 1, reports.MaxAge, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			on(t, func(t *testing.T, b *bundle) {
+				b.db.takes = c.takes
+				b.collect(t)
+				for range 3 {
+					time.Sleep(c.interval)
+					got := b.collect(t)
+					require.Equal(t, c.reported, got["queen.dlq_depth scope=cluster"] == 5)
+					require.Equal(t, c.reported, got["queen.file_buffer_db_healthy"] == 1)
+				}
+			})
+		})
+	}
 }
 
 func TestSlowRefreshServesTheNextScrape(t *testing.T) {
