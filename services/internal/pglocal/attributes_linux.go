@@ -3,9 +3,10 @@ package pglocal
 import "syscall"
 
 // childAttributes makes the kernel send the server SIGINT, a fast shutdown, when this process
-// exits.
+// exits. The server gets its own session because Linux divides processor time among sessions: in
+// this one it would be slow to accept connections while the services are busy.
 func childAttributes() *syscall.SysProcAttr {
-	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGINT}
+	return &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGINT}
 }
 
 // guard has nothing to do: the kernel sends the parent-death signal.

@@ -44,7 +44,7 @@ func (s *service) launch() (err error) {
 			return fmt.Errorf("%s is still running: stop it before a restart", s.name)
 		}
 	}
-	s.proc, err = process.Start(s.name, s.path, s.env, s.log)
+	s.proc, err = process.StartInSession(s.name, s.path, s.env, s.log)
 	return err
 }
 

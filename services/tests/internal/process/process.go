@@ -37,6 +37,15 @@ func Start(name, path string, env []string, log io.Writer, args ...string) (*Pro
 	return prepare(name, path, env, log, args).start()
 }
 
+// StartInSession is Start in a new session. Linux divides processor time among sessions, and every
+// backend of PostgreSQL has its own. Services that shared the session of a suite would together get
+// as much time as one backend, so a few busy tests would starve all the others.
+func StartInSession(name, path string, env []string, log io.Writer) (*Process, error) {
+	p := prepare(name, path, env, log, nil)
+	p.cmd.SysProcAttr.Setsid, p.cmd.SysProcAttr.Setpgid = true, false
+	return p.start()
+}
+
 // StartAs is Start for another account, in a folder that it can enter. A nil account is the caller's.
 func StartAs(account *syscall.Credential, dir, path string, env []string, log io.Writer, args ...string) (*Process, error) {
 	p := prepare(filepath.Base(path), path, env, log, args)
