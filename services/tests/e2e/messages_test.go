@@ -156,7 +156,7 @@ func TestMessageFilters(t *testing.T) {
 
 func TestBadMessageParametersAreRejected(t *testing.T) {
 	t.Parallel()
-	b, _ := shared(t)
+	b, q := shared(t)
 	for query, want := range map[string]string{
 		"limit=0":                               "limit must be a whole number from 1 to 1000",
 		"limit=ten":                             "limit must be a whole number from 1 to 1000",
@@ -173,7 +173,7 @@ func TestBadMessageParametersAreRejected(t *testing.T) {
 		require.Equal(t, want, errorOf(t, b, "/api/v1/messages?"+query, http.StatusBadRequest), query)
 	}
 	for _, query := range []string{"limit=1", "limit=1000", "limit=1001", "offset=0", "offset=10000"} {
-		require.Equal(t, http.StatusOK, b.Get(t, "/api/v1/messages?"+query).Status, query)
+		require.Equal(t, http.StatusOK, b.Get(t, "/api/v1/messages?queue="+q+"&"+query).Status, query)
 	}
 }
 

@@ -33,8 +33,11 @@ func TestPendingCountsWorkersWithoutAGroupWhileTheyPop(t *testing.T) {
 	requirePending(26)
 
 	harness.Eventually(t, time.Minute, "the pop is recorded", func() bool {
-		return b.DB.Exec(t, `UPDATE queen.consumer_polls SET polled_at = now() - INTERVAL '8 days' WHERE consumer_group = '__QUEUE_MODE__'`) > 0
+		return harness.Value[bool](t, b.DB, `SELECT EXISTS (SELECT FROM queen.consumer_polls WHERE consumer_group = '__QUEUE_MODE__')`)
 	})
+	b.Terminate(t) // a pop that was recorded while it ran would be recorded again
+	b.DB.Exec(t, `UPDATE queen.consumer_polls SET polled_at = now() - INTERVAL '8 days' WHERE consumer_group = '__QUEUE_MODE__'`)
+	b.Restart(t)
 	b.DB.Exec(t, `UPDATE queen.consumer_groups_metadata SET created_at = now() - INTERVAL '8 days' WHERE consumer_group = '__QUEUE_MODE__'`)
 	requirePending(0)
 }

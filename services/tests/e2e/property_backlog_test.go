@@ -140,9 +140,9 @@ func (s *machine) comparePartition(partition string) {
 
 	query, counts := "?queue="+s.queue+"&partition="+partition, map[string]int{}
 	byTime := s.report("/messages" + query + "&limit=1000&from=2001-01-01")
-	byOffset := s.report("/partitions/messages" + query + "&limit=1000")
+	byOffset := s.statusesByOffset(query)
 	for offset := s.m.start[partition]; offset <= s.m.last(partition); offset++ {
-		status := byOffset.at("messages.#(offset==%d).status", offset).body.Str
+		status := byOffset[int64(offset)]
 		require.Equal(s.rt, status, byTime.at("messages.#(offset==%d).status", offset).body.Str)
 		if offset == s.m.wanted(slowest) {
 			require.Equal(s.rt, status, s.report(fmt.Sprint("/partitions/messages/", offset, query)).at("status").body.Str)
@@ -159,6 +159,21 @@ func (s *machine) comparePartition(partition string) {
 	}
 	for _, status := range []string{"completed", "pending", "processing"} {
 		require.Equal(s.rt, counts[status], listed(status), status)
+	}
+}
+
+// statusesByOffset lists a partition to its end, because a page ends early if reading it takes long.
+func (s *machine) statusesByOffset(query string) map[int64]string {
+	statuses := map[int64]string{}
+	for start := ""; ; {
+		page := s.report("/partitions/messages" + query + start).body
+		for _, m := range page.Get("messages").Array() {
+			statuses[m.Get("offset").Int()] = m.Get("status").Str
+		}
+		if page.Get("nextStart").Type == gjson.Null {
+			return statuses
+		}
+		start = "&start=" + page.Get("nextStart").Raw
 	}
 }
 

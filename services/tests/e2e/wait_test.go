@@ -86,8 +86,8 @@ func TestAWaitEndsWithWhatTheGroupDoes(t *testing.T) {
 	}
 }
 
+// It runs alone, because beside other tests the queue may not drain before the wait times out.
 func TestAWaitForAQueueIsForWhatItHeldAtTheStart(t *testing.T) {
-	t.Parallel()
 	b := harness.StartOne(t)
 	o := operator{t, b, "q", "g"}
 	o.fillShare("old", 2500)
