@@ -190,6 +190,7 @@ func TestHangingDatabaseTimesOut(t *testing.T) {
 }
 
 func TestSlowDatabaseKeepsItsMetrics(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		takes, interval time.Duration
 		reported        bool
