@@ -13,13 +13,14 @@ import (
 )
 
 // Parked is a pop that waits for messages. While it is idle it holds no goroutine, slot or
-// connection. A wake-up starts a goroutine for one attempt. The package comment shows its states.
+// connection. A wake-up causes one attempt. The package comment shows its states.
 type Parked struct {
 	popState
 	waiter *signal.Waiter // nil if the pop has a group
 	watch  *watch         // likewise
 	timer  *time.Timer    // of the deadline
 	noted  bool           // the queue's counters include it as parked
+	wake   chan struct{}  // unbuffered; the caller of Wait receives from it
 
 	activity  *Activity
 	forwarded *peers.Pop // nil until a claim is forwarded
@@ -93,7 +94,8 @@ func (p *Parked) park() error {
 		p.UncountAsParked(extra)
 		return ErrOverloaded
 	}
-	p.noted = p.Counters.Park(p.queue())
+	p.signalCrowded()
+	p.noted, p.wake = p.Counters.Park(p.queue()), make(chan struct{})
 	left := waitFor(p.req.Query.Timeout)
 	p.deadline = time.Now().Add(left)
 	if p.group == nil {
@@ -182,8 +184,15 @@ func (p *Parked) goIdle() (again bool) {
 	return false
 }
 
-// Woken is called under the lock of the hub or the group, so it must not block.
-func (p *Parked) Woken() { go p.resume() }
+// Woken is called under the lock of the hub or the group, so it must not block. A caller of Wait makes the attempt
+// itself, because its stack has grown already.
+func (p *Parked) Woken() {
+	select {
+	case p.wake <- struct{}{}:
+	default:
+		go p.resume()
+	}
+}
 
 // resume makes another attempt after a wake-up.
 func (p *Parked) resume() {
@@ -302,33 +311,29 @@ func (p *Parked) subscribe(f func(*Result, error), gone func() error) {
 
 // Wait blocks until the result is available and returns it.
 func (p *Parked) Wait(ctx context.Context) (*Result, error) {
-	p.wait(ctx, nil)
+	p.WaitUntil(ctx, nil)
 	return p.result, p.err
 }
 
-// WaitFor waits up to d, or until ctx ends, and reports whether the result is available. If so,
-// Wait returns at once.
-func (p *Parked) WaitFor(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	return p.wait(ctx, t.C)
-}
-
-func (p *Parked) wait(ctx context.Context, limit <-chan time.Time) bool {
+// WaitUntil waits until limit is closed, and reports whether the result came first. If so,
+// Wait returns at once. The end of ctx cancels the pop.
+func (p *Parked) WaitUntil(ctx context.Context, limit <-chan struct{}) bool {
 	if p.over() {
 		return true
 	}
 	over := make(chan struct{})
 	p.subscribe(func(*Result, error) { close(over) }, ctx.Err)
-	select {
-	case <-over:
-	case <-limit:
-		return false
-	case <-ctx.Done():
-		p.Cancel()
-		<-over
+	defer context.AfterFunc(ctx, p.Cancel)()
+	for {
+		select {
+		case <-over:
+			return true
+		case <-limit:
+			return false
+		case <-p.wake:
+			p.resume()
+		}
 	}
-	return true
 }
 
 // over reports whether the result is available.

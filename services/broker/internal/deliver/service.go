@@ -164,6 +164,9 @@ type Service struct {
 	peerPops  atomic.Int64 // pops of other brokers that this one serves
 	unused    *dbcall.Batcher[unusedLease, struct{}]
 	extra     atomic.Int64 // what counts against QUEEN_MAX_PARKED_POPS besides the parked pops
+
+	// crowded is closed and replaced whenever a request begins to wait beyond the roomy share.
+	crowded atomic.Pointer[chan struct{}]
 }
 
 // New builds a Service.
@@ -173,6 +176,7 @@ func New(cfg config.Flow, deps Deps) *Service {
 		groups: newGroups(), segments: newSegments(int64(cfg.SegmentCacheMB) << 20), rechecks: newRechecks(cfg, deps.Hub),
 		unseeded: make(chan struct{}, 1), samples: make(chan *sample, dueSamples), unscanned: make(chan *group, maxSeeding),
 	}
+	s.crowded.Store(new(make(chan struct{})))
 	s.metrics, s.conflicts.Every = newMetrics(deps.Meter, s), conflictLogEvery
 	s.sizes, _ = lru.New[source, sizes](sizedSources) // it fails only for a size below 1
 	s.unused = dbcall.NewBatcher(dbcall.Policy[unusedLease, struct{}]{Flush: s.returnLeases})
@@ -329,7 +333,24 @@ func (s *Service) CountAsParked(n int) bool {
 		s.UncountAsParked(n)
 		return false
 	}
+	s.signalCrowded()
 	return true
+}
+
+// RoomyShare is the part of QUEEN_MAX_PARKED_POPS, as a divisor, up to which waiting pops may keep their handlers. A
+// handler takes about four times the memory of a parked pop, so they stay well within the allowance of all.
+const RoomyShare = 8
+
+// Crowded returns a channel that is closed once the waiting requests exceed the roomy share, which may be at once.
+func (s *Service) Crowded() <-chan struct{} {
+	defer s.signalCrowded()
+	return *s.crowded.Load()
+}
+
+func (s *Service) signalCrowded() {
+	if s.parked.Load()+s.extra.Load() > int64(s.cfg.MaxParked/RoomyShare) {
+		close(*s.crowded.Swap(new(make(chan struct{}))))
+	}
 }
 
 // UncountAsParked undoes a successful CountAsParked.

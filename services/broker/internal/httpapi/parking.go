@@ -16,7 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 )
 
-// ParkAfter is how long a pop waits in its handler before its connection is parked. On a busy queue
+// ParkAfter is how long a pop stays in its handler although many requests wait. On a busy queue
 // most pops finish sooner.
 const ParkAfter = 50 * time.Millisecond
 
@@ -35,6 +35,17 @@ type WaitingPop interface {
 // parked pop keeps no headers of CORS.
 func (c *Exchange) CanPark() bool {
 	return listener.CanPark(c.Request()) && !trace.SpanFromContext(c.Ctx()).IsRecording() && c.Request().Header["Origin"] == nil
+}
+
+// Await lets a pop wait in its handler, and reports whether it finished there. wait returns false when limit is closed first.
+// Parking saves memory, but takes the connection off the fast path, so Await gives up only once many requests wait.
+func Await(pops *deliver.Service, wait func(limit <-chan struct{}) (finished bool)) bool {
+	if wait(pops.Crowded()) {
+		return true
+	}
+	grace, cancel := context.WithTimeout(context.Background(), ParkAfter)
+	defer cancel()
+	return wait(grace.Done())
 }
 
 // Park leaves the response to a pop to the listener, and reports whether that was possible. names

@@ -66,11 +66,14 @@ type parking struct {
 	svc   *deliver.Service
 	store *claims
 	hub   *signal.Hub
+	roomy int // the number of requests that may wait in their handlers
 }
 
+// setupParking returns an API at which so many requests wait that every further pop is parked.
 func setupParking(t *testing.T, adjust ...func(*parts)) *parking {
 	t.Helper()
-	p := &parking{store: &claims{}, hub: signal.NewHub()}
+	flow := brokertest.Pops(config.Flow{})
+	p := &parking{store: &claims{}, hub: signal.NewHub(), roomy: flow.MaxParked / deliver.RoomyShare}
 	gate := brokertest.Admission(limits.AdmissionConfig{Slots: 6})
 	memo := queues.NewPartitions(16)
 	reader, err := segment.NewReader(0)
@@ -78,7 +81,7 @@ func setupParking(t *testing.T, adjust ...func(*parts)) *parking {
 	options := queues.NewSettings(queues.SettingsConfig{}, p.store)
 	// No loop builds a ring, so every attempt of a pop searches the store.
 	list := hotlist.New(brokertest.Defaults(config.Hotlist{}), hotlist.Deps{Settings: options, Waker: p.hub, Meter: noop.Meter{}})
-	p.svc = deliver.New(brokertest.Pops(config.Flow{}), deliver.Deps{
+	p.svc = deliver.New(flow, deliver.Deps{
 		Store: p.store, Settings: options, HotList: list, Reader: reader, Admission: gate, Hub: p.hub,
 		Rounds:   brokertest.Rounds(gate, brokertest.RoundStore{TakeClaims: func(pushed []store.PushSegment) []*round.Claim { return p.svc.TakeClaims(pushed) }}),
 		Registry: settle.NewRegistry(settle.RegistryConfig{Bytes: 1 << 20}), Consumers: deliver.NewConsumers(nil), Maintenance: func() bool { return false },
@@ -86,6 +89,7 @@ func setupParking(t *testing.T, adjust ...func(*parts)) *parking {
 	})
 	p.bundle = setup(t, append(adjust, func(d *parts) { d.messages.Pops = p.svc })...)
 	t.Cleanup(p.svc.Close)
+	require.True(t, p.svc.CountAsParked(p.roomy))
 	return p
 }
 
@@ -175,6 +179,57 @@ func TestParkedPopGetsTheUsualResponse(t *testing.T) {
 			require.Equal(t, ordinary.Header, parked.Header)
 			require.Equal(t, ordinary.ContentLength, parked.ContentLength)
 		}
+	})
+}
+
+// waitInHandler makes room for one pop, and sends one that then waits for longer than ParkAfter.
+func (p *parking) waitInHandler(t *testing.T) (net.Conn, *bufio.Reader) {
+	t.Helper()
+	p.svc.UncountAsParked(1)
+	conn, r := p.dial()
+	sendLongPoll(t, conn, time.Minute)
+	require.Eventually(t, func() bool { return p.svc.Waiting() == 1 }, time.Minute, time.Millisecond)
+	require.Never(t, func() bool { return p.server.Parked() > 0 }, 4*httpapi.ParkAfter, time.Millisecond)
+	return conn, r
+}
+
+func TestPopKeepsItsHandlerUntilManyRequestsWait(t *testing.T) {
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		conn, r := p.waitInHandler(t)
+		p.deliver()
+		_, body := readResponse(t, r)
+		require.Contains(t, body, `"hello"`)
+		require.Equal(t, p.fast, p.server.FastConnections() == 1)
+
+		sendLongPoll(t, conn, time.Minute)
+		require.Eventually(t, func() bool { return p.svc.Waiting() == 1 }, time.Minute, time.Millisecond)
+		require.True(t, p.svc.CountAsParked(1))
+		require.Eventually(t, func() bool { return p.server.Parked() == 1 }, time.Minute, time.Millisecond)
+		p.deliver()
+		_, body = readResponse(t, r)
+		require.Contains(t, body, `"hello"`)
+	})
+}
+
+func TestDisconnectCancelsAPopInItsHandler(t *testing.T) {
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		conn, _ := p.waitInHandler(t)
+		require.NoError(t, conn.Close())
+		require.Eventually(t, func() bool { return p.svc.Waiting() == 0 }, 30*time.Second, time.Millisecond)
+	})
+}
+
+func TestStopCompletesAPopInItsHandler(t *testing.T) {
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		_, r := p.waitInHandler(t)
+		p.server.Leave()
+		stopped := make(chan error, 1)
+		go func() { stopped <- p.stop() }()
+		p.svc.Close()
+		res, _ := readResponse(t, r)
+		require.Equal(t, http.StatusNoContent, res.StatusCode)
+		require.True(t, res.Close)
+		require.NoError(t, <-stopped)
 	})
 }
 

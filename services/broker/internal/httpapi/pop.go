@@ -88,7 +88,7 @@ func (a *API) pop(c *Exchange, req deliver.Request) error {
 // TLS the memory formula already allows for that.
 const handlerWeight = 3
 
-// runPop runs a pop, and parks its connection if it waits longer than ParkAfter.
+// runPop runs a pop, and parks its connection if it outlasts Await.
 func (a *API) runPop(c *Exchange, req deliver.Request) (*deliver.Result, error) {
 	began, ctx := time.Now(), c.Ctx()
 	if !c.CanPark() {
@@ -107,7 +107,7 @@ func (a *API) runPop(c *Exchange, req deliver.Request) (*deliver.Result, error) 
 			slog.String(logging.KeyQueue, req.Queue), slog.String(logging.KeyPartition, req.Partition), slog.String(logging.KeyGroup, req.Query.Group),
 		}
 	}
-	if !parked.WaitFor(ctx, ParkAfter) && c.Park(durablePop{parked}, attrs, began) {
+	if !Await(parked.Service, func(limit <-chan struct{}) bool { return parked.WaitUntil(ctx, limit) }) && c.Park(durablePop{parked}, attrs, began) {
 		return nil, ErrParked
 	}
 	return parked.Wait(ctx)

@@ -275,7 +275,7 @@ func ephemeralBody(p *Popped, err error) (deliver.Buffer, error) {
 	return p.Buffer, err
 }
 
-// awaitEphemeralPop runs a pop, and parks its connection if it waits longer than httpapi.ParkAfter.
+// awaitEphemeralPop runs a pop, and parks its connection if it outlasts Await.
 func (a *Routes) awaitEphemeralPop(c *httpapi.Exchange, req memqueue.Pop) (deliver.Buffer, error) {
 	began, ctx, by := time.Now(), c.Ctx(), ephemeralCaller(c)
 	if req.Wait <= httpapi.ParkAfter || !c.CanPark() {
@@ -286,22 +286,21 @@ func (a *Routes) awaitEphemeralPop(c *httpapi.Exchange, req memqueue.Pop) (deliv
 	running, cancel := context.WithCancel(context.Background())
 	p := &runningPop{cancel: cancel, done: make(chan struct{})}
 	go func() { p.finish(ephemeralBody(a.Ephemeral.Pop(running, by, req))) }() // the handler or the parked connection waits for it
-	timer := time.NewTimer(httpapi.ParkAfter)
-	defer timer.Stop()
-	for {
+	wait := func(limit <-chan struct{}) bool {
+		defer context.AfterFunc(ctx, p.Cancel)()
 		select {
 		case <-p.done:
-			return p.body, p.err
-		case <-ctx.Done():
-			p.Cancel()
-			<-p.done
-		case <-timer.C:
-			attrs := func() []slog.Attr { return []slog.Attr{slog.String(logging.KeyQueue, req.Queue)} }
-			if c.Park(p, attrs, began) {
-				return deliver.Buffer{}, httpapi.ErrParked
-			}
+			return true
+		case <-limit:
+			return false
 		}
 	}
+	attrs := func() []slog.Attr { return []slog.Attr{slog.String(logging.KeyQueue, req.Queue)} }
+	if !httpapi.Await(a.Ephemeral.Pops, wait) && c.Park(p, attrs, began) {
+		return deliver.Buffer{}, httpapi.ErrParked
+	}
+	wait(nil)
+	return p.body, p.err
 }
 
 // runningPop is a httpapi.WaitingPop that has a goroutine of its own.

@@ -15,7 +15,7 @@ import (
 // Streak is the number of consecutive plain requests after which a connection moves to the fast
 // path. A move costs about as much as six requests save, so a client that often mixes in other
 // requests should stay with net/http.
-const Streak = 16
+const Streak = 4
 
 // Config configures a Server. All fields are required.
 type Config struct {

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/queenmq/queen/services/internal/socket"
 )
 
 // parkedConn is one parked connection. Its goroutine blocks in a read to detect a disconnect, and
@@ -90,18 +92,16 @@ func (s *parkedConn) reply() bool {
 
 // write sends the head together with the start of the body.
 func (s *parkedConn) write(head, body []byte) error {
-	parts := net.Buffers{head}
-	send := func(chunk []byte) (int, error) {
-		parts = append(parts, chunk)
-		n, err := parts.WriteTo(s.conn) // empties parts
-		return int(n), err
-	}
 	if len(body) <= BufferBytes {
-		_, err := send(body)
+		_, err := s.conn.Write(append(head, body...))
+		return err
+	}
+	socket.Announce(s.conn, len(head)+len(body))
+	if _, err := s.conn.Write(head); err != nil {
 		return err
 	}
 	watch := &stallWatch{server: s.server, held: s.pending, interrupt: func() { _ = s.conn.SetWriteDeadline(longAgo) }}
-	return watch.write(body, send)
+	return watch.write(body, s.conn.Write)
 }
 
 // responseHead completes header and returns it with the status line.
