@@ -140,6 +140,7 @@ func (f *Fields) Read(p *Parser, names *Names, read Nested) error {
 	f.reset(p, names)
 	f.err = p.object(func(key []byte) error {
 		unknown := len(f.others)
+		key = key[:min(len(key), MaxTextBytes)] // it is copied several times, and no known name is as long
 		i := f.lookUp(key)
 		if i == noIndex {
 			before := p.dec.InputOffset()

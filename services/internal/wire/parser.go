@@ -135,7 +135,14 @@ func (p *Parser) object(member func(key []byte) error) error {
 }
 
 // Array calls element for every element of the array that comes next.
-func (p *Parser) Array(element func(i int) error) error {
+func (p *Parser) Array(element func(i int) error) error { return p.ArrayUpTo(MaxElements, element) }
+
+// MaxStrings limits an array of strings that is kept. The memory of a request is reserved only for its objects, and a
+// short string takes several times its size.
+const MaxStrings = 100_000
+
+// ArrayUpTo is Array with another limit.
+func (p *Parser) ArrayUpTo(limit int, element func(i int) error) error {
 	if kind := p.dec.PeekKind(); kind != '[' {
 		return p.wrongKind("an array", kind)
 	}
@@ -146,8 +153,8 @@ func (p *Parser) Array(element func(i int) error) error {
 		if kind := p.dec.PeekKind(); kind == ']' || kind == 0 {
 			break
 		}
-		if i == MaxElements {
-			return p.Errorf("more than %d elements in one request", MaxElements)
+		if i == limit {
+			return p.Errorf("more than %d elements in one request", limit)
 		}
 		if err := element(i); err != nil {
 			return err

@@ -192,7 +192,7 @@ func (f *Fields) OptionalUUID(name string) (id uuid.UUID, given bool) {
 }
 
 func (p *Parser) leases(req *TxRequest) error {
-	return p.Array(func(i int) error {
+	return p.ArrayUpTo(MaxStrings, func(i int) error {
 		p.At(i)
 		if kind := p.Next(); kind == 'n' {
 			return p.skip()

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -26,6 +27,21 @@ func (f *Fields) Value(name string) []byte {
 		return f.fields[i].value
 	}
 	return nil
+}
+
+// Within reports whether a member has at most maxBytes of JSON and maxTokens tokens, which are its names, scalars and
+// brackets. Check that before decoding a member into maps or slices, which take many times its size.
+func (f *Fields) Within(name string, maxBytes, maxTokens int) bool {
+	if len(f.Raw(name)) > maxBytes {
+		return false
+	}
+	dec := jsontext.NewDecoder(bytes.NewBuffer(f.Raw(name)), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	for range maxTokens + 1 {
+		if _, err := dec.ReadToken(); err != nil {
+			return true // the end, since the value has been validated
+		}
+	}
+	return false
 }
 
 // Invalid rejects the value of a name and says what is allowed.
@@ -100,8 +116,9 @@ func (f *Fields) name(name, kind, previous string) string {
 		f.Fail(CheckName(kind, string(value)))
 		return string(value)
 	case value[0] == '"':
+		value = quotedStart(value, MaxTextBytes)
 	case (kind == KindPartition || kind == KindTransactionID) && jsontext.Value(value).Kind() == '0':
-		value = []byte(`"` + string(value) + `"`)
+		value = []byte(`"` + string(value[:min(len(value), MaxTextBytes)]) + `"`) // more is too long anyway
 	default:
 		f.WrongKind(name, "a string")
 		return ""

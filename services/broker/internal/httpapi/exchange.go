@@ -65,8 +65,21 @@ func (c *Exchange) outliveClient(route *Route) {
 	}
 }
 
-// Body returns the request body. It is valid until the handler returns or calls ReleaseBody.
-func (c *Exchange) Body() (_ []byte, err error) {
+// Body returns the request body, and reserves memory for the copies that reading a large one makes. It is valid until
+// the handler returns or calls ReleaseBody.
+func (c *Exchange) Body() ([]byte, error) {
+	first := c.body == nil
+	body, err := c.read()
+	if err == nil && first && len(body) > unreservedBytes {
+		err = c.Call.Request.Reserve(c.Ctx(), limits.Items{Bytes: int64(len(body))})
+	}
+	return body, err
+}
+
+// unreservedBytes is the size up to which the base of a broker's memory covers the copies of a body without items.
+const unreservedBytes = 64 << 10
+
+func (c *Exchange) read() (_ []byte, err error) {
 	if c.body == nil {
 		if c.body, err = c.api.bodies.Read(c.Response(), c.Request(), &c.Call.Request); err != nil {
 			return nil, err
@@ -78,7 +91,7 @@ func (c *Exchange) Body() (_ []byte, err error) {
 // ItemsBody is like Body for a body that may hold very many items, and also reserves memory for them.
 // added is the number of bytes that the handler will add to each.
 func (c *Exchange) ItemsBody(added int64) ([]byte, error) {
-	body, err := c.Body()
+	body, err := c.read()
 	if err != nil {
 		return nil, err
 	}

@@ -14,12 +14,14 @@ const (
 	maxWeights     = 1000
 	maxWeight      = 1000
 	maxWeightChars = 255
+	// maxWeightsBytes has room for names whose characters are all escaped.
+	maxWeightsBytes = 4 << 20
 )
 
 // readWeights returns an object of weights as JSON. A weight may be sent as a string.
 func readWeights(f *wire.Fields, name string) []byte {
 	var sent map[string]json.Number
-	valid := json.Unmarshal(f.Raw(name), &sent) == nil && len(sent) <= maxWeights
+	valid := f.Within(name, maxWeightsBytes, 2*maxWeights+len("{}")) && json.Unmarshal(f.Raw(name), &sent) == nil
 	weights := make(map[string]int, len(sent))
 	for share, text := range sent {
 		n, err := text.Float64()

@@ -240,7 +240,7 @@ func clampPages(ops json.RawMessage, limit int) json.RawMessage {
 // pageOver reports whether op is a getPrefix whose page size exceeds limit.
 func pageOver(op json.RawMessage, limit int) bool {
 	var page struct {
-		Op    any             `json:"op"`
+		Op    string          `json:"op"`
 		Limit json.RawMessage `json:"limit"`
 	}
 	if jsontext.Value(op).Kind() != '{' || json.Unmarshal(op, &page) != nil || page.Op != "getPrefix" {

@@ -26,7 +26,7 @@ func decodeStrictly(text string, into any) bool {
 	d := json.NewDecoder(strings.NewReader(text))
 	d.DisallowUnknownFields()
 	d.UseNumber()
-	return json.Valid([]byte(text)) && d.Decode(into) == nil
+	return len(text) <= maxMemberBytes && json.Valid([]byte(text)) && d.Decode(into) == nil
 }
 
 type redrivePolicy struct {

@@ -53,7 +53,7 @@ func ReadStateRead(body []byte) (StateRead, wire.Warnings, error) {
 		if name != "keys" || p.Next() != '[' {
 			return false, nil
 		}
-		return true, p.Array(func(i int) error {
+		return true, p.ArrayUpTo(wire.MaxStrings, func(i int) error {
 			p.At(i)
 			value, err := p.Raw()
 			if err != nil {
