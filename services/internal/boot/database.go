@@ -4,14 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
+	"net"
+	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/telemetry"
 )
 
@@ -122,6 +128,40 @@ func (d *Database) Reserve(ctx context.Context, other *Database) error {
 // Retry repeats a startup call while it fails with a transient error.
 func (d *Database) Retry(ctx context.Context, call func(context.Context) error) error {
 	return d.retryFor(ctx, d.wait, componentServer, call, func(err error) bool { return sqlcall.Classify(err) == sqlcall.Transient })
+}
+
+// Installation returns the id of the installation, for a startup step.
+func (d *Database) Installation(ctx context.Context) (id uuid.UUID, err error) {
+	err = d.Retry(ctx, func(ctx context.Context) (err error) {
+		id, err = store.New(d.DB).Installation(ctx)
+		return err
+	})
+	return id, err
+}
+
+// WhileAway repeats a startup call while it loses its connection or gets none. Unlike Retry, it sets no timeout.
+func (d *Database) WhileAway(ctx context.Context, call func(context.Context) error) error {
+	return d.retryFor(ctx, d.wait, componentServer, func(context.Context) error { return call(ctx) }, away)
+}
+
+// Loading is for a component whose Start loads state that its Run keeps current. Start waits for the database, so
+// that the service does not begin without that state. Any other failure is left to Run.
+func (d *Database) Loading(c lifecycle.Component) lifecycle.Component {
+	load := c.Start
+	c.Start = func(ctx context.Context) error {
+		if err := d.WhileAway(ctx, load); away(err) {
+			return err
+		}
+		return nil
+	}
+	return c
+}
+
+func away(err error) bool {
+	var network *net.OpError
+	state := pgdb.SQLState(err)
+	return errors.Is(err, pgdb.ErrPool) || strings.HasPrefix(state, "08") || strings.HasPrefix(state, "57P") ||
+		errors.As(err, &network) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) || sqlcall.NotSent(err)
 }
 
 // Disconnect closes the pool. It waits for statements that are still running,

@@ -77,7 +77,7 @@ func (d *Database) checkSchema(ctx context.Context, wait time.Duration) error {
 	if err := d.retryFor(ctx, wait, componentSchema, d.Usable, func(err error) bool { return !incompatible(err) }); err != nil {
 		return err
 	}
-	err := schema.RepairCopy(ctx, d.DB, schema.Options{Logger: d.log})
+	err := d.WhileAway(ctx, func(ctx context.Context) error { return schema.RepairCopy(ctx, d.DB, schema.Options{Logger: d.log}) })
 	if errors.Is(err, schema.ErrDamaged) {
 		return err
 	}

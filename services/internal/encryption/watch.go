@@ -148,8 +148,7 @@ func (w *Watch) start(ctx context.Context) error {
 		w.log.InfoContext(ctx, "encryption service initialized (AES-256-GCM)",
 			slog.String(logging.KeyEncryptsWith, w.keys.Current().ID()), slog.String(logging.KeyDecryptsWith, strings.Join(ids, ",")))
 	}
-	w.check(ctx)
-	return nil
+	return w.check(ctx)
 }
 
 func (w *Watch) run(ctx context.Context) error {
@@ -160,18 +159,18 @@ func (w *Watch) run(ctx context.Context) error {
 		case <-w.changed:
 		case <-time.After(watchInterval - leastInterval):
 		}
-		w.check(ctx)
+		_ = w.check(ctx)
 	}
 	return nil
 }
 
 // check reads the state and logs what has changed. After a failure the last findings stay. That is
 // safe, because SQL never hands out data whose key the session lacks.
-func (w *Watch) check(ctx context.Context) {
+func (w *Watch) check(ctx context.Context) error {
 	now, err := w.read(ctx)
 	if err != nil {
 		w.log.DebugContext(ctx, "the needed encryption keys could not be read", logging.Err(err)) // other components report an outage
-		return
+		return err
 	}
 	before := w.last.Swap(now)
 	if len(now.missing) > 0 && !slices.Equal(now.missing, before.missing) {
@@ -184,4 +183,5 @@ func (w *Watch) check(ctx context.Context) {
 		w.log.ErrorContext(ctx, "queues have encryptionEnabled, but this process has no key, so it stores no message for them",
 			slog.String(logging.KeyVariable, keyVariable))
 	}
+	return nil
 }

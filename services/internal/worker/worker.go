@@ -152,6 +152,9 @@ func (w *Worker) Ready(ctx context.Context) error {
 	return nil
 }
 
+// Database has the steps that wait for the database during the start.
+func (w *Worker) Database() *boot.Database { return w.db }
+
 // Run starts the worker's components and the jobs, runs until ctx ends, and stops them in reverse
 // order. The metrics collector stops after the jobs, so that its last flush includes their work.
 func (w *Worker) Run(ctx context.Context, jobs ...lifecycle.Component) error {

@@ -78,6 +78,7 @@ type App struct {
 	schemaErr atomic.Pointer[error] // set while the schema is too new for this build
 	started   chan struct{}         // closed once it serves
 	buffering chan struct{}         // closed if it is to serve before it has reached the database
+	buffers   sync.Once
 
 	// watching is held by watchSchema, so that an earlier read of the schema cannot replace a later one.
 	watching sync.Mutex
@@ -227,15 +228,15 @@ func (a *App) onDatabase() *lifecycle.Group {
 	g.Add(lifecycle.Component{Name: "schema watch", Run: lifecycle.Loop{
 		Name: "schema watch", Interval: schemaWatch, Log: a.log, RunOnce: a.watchSchema,
 	}.Run})
-	g.Add(a.core.KeyWatch.Component())
+	g.Add(a.db.Loading(a.core.KeyWatch.Component()))
 	g.Add(lifecycle.Component{Name: "queue defaults", Start: a.installQueueDefaults})
 	g.Add((&clockwatch.Watch{Store: a.core.Store, Log: a.log, Witness: true}).Component())
-	g.Add(lifecycle.Component{Name: "modes", Start: a.core.Modes.Start, Run: a.core.Modes.Run})
+	g.Add(a.db.Loading(lifecycle.Component{Name: "modes", Start: a.core.Modes.Read, Run: a.core.Modes.Run}))
 	if s := a.spool; s != nil { // before the suspensions of another cell can reach its folder
 		g.Add(s.Reports())
 	}
-	g.Add(lifecycle.Component{Name: "suspensions", Start: a.core.Suspensions.Start, Run: a.core.Suspensions.Run})
-	g.Add(lifecycle.Component{Name: "quotas", Start: a.core.Quotas.Start, Run: a.core.Quotas.Run})
+	g.Add(a.db.Loading(lifecycle.Component{Name: "suspensions", Start: a.core.Suspensions.Start, Run: a.core.Suspensions.Run}))
+	g.Add(a.db.Loading(lifecycle.Component{Name: "quotas", Start: a.core.Quotas.Start, Run: a.core.Quotas.Run}))
 	g.Add(lifecycle.Component{Name: "tenants", Start: a.core.Acks.Start})
 	// The collector stops after every component that it counts.
 	g.Add(lifecycle.Component{Name: "metrics", Run: a.collector.Run})
@@ -252,7 +253,7 @@ func (a *App) onDatabase() *lifecycle.Group {
 	}
 	g.Add(a.ephemeral.Component())
 	a.addForwarding(g)
-	g.Add(a.webhooks.Component(a.servesPeers))
+	g.Add(a.db.Loading(a.webhooks.Component(a.servesPeers)))
 	if s := a.sqsEngine; s != nil {
 		g.Add(lifecycle.Component{Name: "SQS engine", Run: s.Run})
 	}

@@ -105,7 +105,7 @@ func (a *App) bufferIfAway(ctx context.Context, err error) bool {
 	}
 	if !a.spool.Away() && dbcall.Outage(err) && sqlcall.Classify(err) == sqlcall.Transient && !a.db.LoginFailing() {
 		a.spool.BeginOutage(ctx, err)
-		close(a.buffering)
+		a.buffers.Do(func() { close(a.buffering) })
 	}
 	return a.spool.Away()
 }

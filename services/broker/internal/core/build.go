@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/google/uuid"
-
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
@@ -85,14 +83,8 @@ func (c *Core) buildMesh() (err error) {
 		Maintenance: func() signal.Maintenance {
 			return signal.Maintenance{Push: c.Modes.PushMaintenance(), Pop: c.Modes.PopMaintenance()}
 		},
-		Installation: func(ctx context.Context) (id uuid.UUID, err error) {
-			err = c.DB.Retry(ctx, func(ctx context.Context) (err error) {
-				id, err = c.Store.Installation(ctx)
-				return err
-			})
-			return id, err
-		},
-		Log: c.Logger, Meter: c.Meter("mesh"),
+		Installation: c.DB.Installation,
+		Log:          c.Logger, Meter: c.Meter("mesh"),
 	})
 	if err != nil {
 		return err

@@ -47,12 +47,6 @@ func NewModes(deps ModesDeps) *Modes {
 	return m
 }
 
-// Start reads the flags once before the first request. It ignores an error, because Run retries.
-func (m *Modes) Start(ctx context.Context) error {
-	_ = m.Read(ctx)
-	return nil
-}
-
 // PushMaintenance reports whether pushes must be kept from the database.
 func (m *Modes) PushMaintenance() bool { return m.InForce().On(pushFlag) }
 

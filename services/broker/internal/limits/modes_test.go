@@ -116,12 +116,8 @@ func TestStoredFlagsApplyFromTheStart(t *testing.T) {
 	t.Parallel()
 	b := setupModes(t)
 	b.db.record(store.FlagPopMaintenance, true)
-	require.NoError(t, b.Start(t.Context()))
+	require.NoError(t, b.Read(t.Context()))
 	require.True(t, b.PopMaintenance())
-
-	b = setupModes(t)
-	b.db.fail(errFlagsDown)
-	require.NoError(t, b.Start(t.Context()), "a broker starts without the flags")
 }
 
 func TestFlagOfAnotherProcessIsSeenWithinASecond(t *testing.T) {

@@ -2,6 +2,7 @@ package limits
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -48,11 +49,9 @@ func NewQuotas(cfg QuotaConfig, db QuotaStore, meter metric.Meter, log *slog.Log
 	return k
 }
 
-// Start reads the switches and quotas once before the first request. It ignores errors, because Run
-// retries.
+// Start reads the switches and quotas once before the first request.
 func (k *Quotas) Start(ctx context.Context) error {
-	_, _ = k.switches.Read(ctx), k.readQuotas(ctx)
-	return nil
+	return errors.Join(k.switches.Read(ctx), k.readQuotas(ctx))
 }
 
 // Run polls the switches and the quotas until ctx ends.

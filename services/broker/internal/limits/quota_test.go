@@ -279,7 +279,7 @@ func TestDefaultTenantCanBeExemptFromGrants(t *testing.T) {
 func TestUnreadableGrantIsARetryableRejection(t *testing.T) {
 	t.Parallel()
 	k := brokertest.Quotas(limits.QuotaConfig{RequireGrant: true}, &fakeStore{err: errDown}, logtest.New(t))
-	require.NoError(t, k.Start(t.Context()), "a broker starts without its quotas")
+	require.Error(t, k.Start(t.Context()))
 	_, err := k.KV(acme, limits.KVDemand{Reads: 1})
 	require.Positive(t, rejected(t, err, "kv_unavailable"))
 	_, err = k.Timers(acme, limits.TimersDemand{Schedules: 1})

@@ -105,29 +105,26 @@ func (w *Suspensions) Refresh() {
 	}
 }
 
-// Start reads the set before the first request. It ignores an error, because Run retries.
-func (w *Suspensions) Start(ctx context.Context) error {
-	w.read(ctx)
-	return nil
-}
+// Start reads the set before the first request.
+func (w *Suspensions) Start(ctx context.Context) error { return w.read(ctx) }
 
 // Run reads the set every second and for each Refresh, until ctx ends.
 func (w *Suspensions) Run(ctx context.Context) error {
 	w.poll.Run(ctx, pollEvery, func(ctx context.Context) time.Duration {
-		w.read(ctx)
+		_ = w.read(ctx)
 		return readPause
 	})
 	return nil
 }
 
-func (w *Suspensions) read(ctx context.Context) {
+func (w *Suspensions) read(ctx context.Context) error {
 	was := w.Current()
 	version, tenants, erased, err := w.store.Suspensions(ctx, was.Version)
 	if !w.failing.Swap(err != nil) && err != nil && ctx.Err() == nil {
 		w.log.WarnContext(ctx, "suspended tenants cannot be read, keeping the previous ones", logging.Err(err))
 	}
 	if err != nil || version == was.Version {
-		return
+		return err
 	}
 	is := NewSuspended(version, tenants)
 	is.Erased = setOf(erased)
@@ -136,6 +133,7 @@ func (w *Suspensions) read(ctx context.Context) {
 	for _, changed := range w.listeners {
 		changed(was, is)
 	}
+	return nil
 }
 
 // wait is a request that waits for messages. It must end with its tenant's suspension, so that its client

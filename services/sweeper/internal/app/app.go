@@ -74,7 +74,7 @@ func assemble(w *worker.Worker, cfg *config.Config, counters *collector.Counters
 	}
 	wakeups := timers.NewHints()
 	peers, err := newMesh(cfg.Mesh, hints.Deps{
-		ID: cfg.Process.ServerID, Installation: w.Store().Installation,
+		ID: cfg.Process.ServerID, Installation: w.Database().Installation,
 		Log: log.With(slog.String(logging.KeyComponent, "mesh")), Meter: w.Meter("mesh"),
 	}, wakeups)
 	if err != nil {
@@ -118,7 +118,7 @@ func (a *App) Run(ctx context.Context) error {
 		return a.Worker.Run(ctx)
 	}
 	// The mesh stops after the loops, so that their last messages are still announced.
-	return a.Worker.Run(ctx, a.keyWatch.Component(), a.clock.Component(), a.mesh.Component(),
+	return a.Worker.Run(ctx, a.Database().Loading(a.keyWatch.Component()), a.clock.Component(), a.mesh.Component(),
 		lifecycle.Component{Name: component, Run: a.sweeper.Run}, lifecycle.Component{Name: stagingComponent, Run: a.mover.Run})
 }
 

@@ -80,7 +80,7 @@ func (s *Service) Component() lifecycle.Component {
 func (s *Service) start(ctx context.Context) error {
 	try := func(steps ...func(context.Context) error) {
 		for _, step := range steps {
-			if err := step(ctx); err != nil && ctx.Err() == nil {
+			if err := s.DB.WhileAway(ctx, step); err != nil && ctx.Err() == nil {
 				s.Logger.WarnContext(ctx, "the settings of ephemeral queues cannot be loaded", logging.Err(err))
 			}
 		}

@@ -63,8 +63,7 @@ func (s *Service) Component(ready func() error) lifecycle.Component {
 				s.deps.Logger.WarnContext(ctx, "an entry of QUEEN_WEBHOOK_ALLOW has no effect, because link-local, multicast and unspecified addresses are never allowed",
 					slog.String(logging.KeyValue, entry.String()))
 			}
-			s.sync(ctx, false) // the guard needs the names before the first request
-			return nil
+			return s.sync(ctx, false) // the guard needs the names before the first request
 		},
 		Stop: func(ctx context.Context) error {
 			s.stopBy, _ = ctx.Deadline()
@@ -81,7 +80,7 @@ func (s *Service) Component(ready func() error) lifecycle.Component {
 func (s *Service) run(ctx context.Context, ready func() error) {
 	s.poll.Run(ctx, syncEvery, func(ctx context.Context) time.Duration {
 		began := time.Now()
-		s.sync(ctx, s.deps.Sender.Enabled() && ready() == nil)
+		_ = s.sync(ctx, s.deps.Sender.Enabled() && ready() == nil)
 		return min(max(time.Since(began), syncPause), syncEvery/10)
 	})
 }
@@ -119,7 +118,7 @@ func (s *Service) leave(ctx context.Context) {
 }
 
 // sync makes the periodic call and follows its result. takes says whether this broker accepts webhooks.
-func (s *Service) sync(ctx context.Context, takes bool) {
+func (s *Service) sync(ctx context.Context, takes bool) error {
 	if s.lease == nil || s.lease.ended() {
 		s.lease = newBrokerLease()
 	}
@@ -133,7 +132,7 @@ func (s *Service) sync(ctx context.Context, takes bool) {
 		s.deps.Logger.WarnContext(ctx, "the lease on webhooks was not renewed, and their requests will be cancelled if that goes on", logging.Err(err))
 	}
 	if s.failing = err != nil; s.failing {
-		return
+		return err
 	}
 	if out.Version != in.Version {
 		s.directory.Store(newDirectory(out.Version, out.All))
@@ -145,6 +144,7 @@ func (s *Service) sync(ctx context.Context, takes bool) {
 		s.lease.end()
 	}
 	s.assign(ctx, &out, takes)
+	return nil
 }
 
 // knownAfter is the time after which every broker that reaches the database knows of a change, even without hints.
