@@ -23,9 +23,9 @@ func Until(ctx context.Context, deadline time.Time) context.Context {
 // timeout returns how long to wait for a connection. A short AcquireTimeout is meant to shed load
 // from a full pool. It does not apply while the pool can grow, because the server may be slow to
 // accept connections.
-func (db *DB) timeout(ctx context.Context) (limit time.Duration, cause error) {
+func (db *DB) timeout(ctx context.Context, name string) (limit time.Duration, cause error) {
 	if limit = db.cfg.acquireTimeout(); limit < connectTimeout {
-		if s := db.pool.Stat(); s.TotalConns() < s.MaxConns() {
+		if s := db.pool.Stat(); s.TotalConns() < s.MaxConns() && (s.ConstructingConns() > 0 || db.shares.Admits(name)) {
 			return connectTimeout, db.errConnect
 		}
 	}
@@ -37,8 +37,8 @@ func (db *DB) timeout(ctx context.Context) (limit time.Duration, cause error) {
 	return limit, db.errAcquire
 }
 
-func (db *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
-	limit, cause := db.timeout(ctx)
+func (db *DB) acquire(ctx context.Context, name string) (*pgxpool.Conn, error) {
+	limit, cause := db.timeout(ctx, name)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, cause)
 	defer cancel()
 	waiting := db.waiting.Add(1)
@@ -46,10 +46,17 @@ func (db *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	if most := db.cfg.MaxWaiting; most > 0 && waiting > int64(most) {
 		return nil, fmt.Errorf("%w: %d callers are waiting", ErrExhausted, most)
 	}
+	if err := db.shares.Acquire(ctx, name); err != nil {
+		if err = withContextCause(ctx, err); db.open() == 0 { // the others still wait for the server
+			return nil, fmt.Errorf("%w: %w", ErrPool, err)
+		}
+		return nil, fmt.Errorf("%w: %w", ErrExhausted, err)
+	}
 	conn, err := acrossChanges(ctx, db.tracker, db.take)
 	if err == nil {
 		return conn, nil
 	}
+	db.shares.Release(name)
 	if ctx.Err() != nil {
 		err = withContextCause(ctx, err)
 		if s := db.pool.Stat(); s.AcquiredConns() >= s.MaxConns() {
@@ -87,10 +94,11 @@ func (db *DB) take(ctx context.Context) (*pgxpool.Conn, error) {
 
 // release returns a connection to the pool. It closes the connection first if the pool has to shrink
 // for a full pooler, or if the connection is old and can be replaced.
-func (db *DB) release(ctx context.Context, conn *pgxpool.Conn) {
+func (db *DB) release(ctx context.Context, name string, conn *pgxpool.Conn) {
 	expiry, known := conn.Conn().PgConn().CustomData()[expiryKey].(time.Time)
 	if limit := db.pooler.limit(); limit > 0 && db.open() > limit || known && time.Until(expiry) < 0 && !db.LoginFailing() {
 		closeConn(ctx, conn.Conn())
 	}
 	conn.Release()
+	db.shares.Release(name)
 }

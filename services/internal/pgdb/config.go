@@ -82,6 +82,8 @@ type Config struct {
 	// MaxWaiting limits the number of callers that acquire a connection concurrently, including
 	// those that do not have to wait. Zero means no limit.
 	MaxWaiting int `ignored:"true"`
+	// Shared keeps the calls of one name from taking all connections, by the rule of shares.Fits.
+	Shared bool `ignored:"true"`
 	// ServerEnds makes the server enforce the statement timeout. A statement that times out is then
 	// known to be rolled back, and the session stays usable. The client-side timeout becomes a
 	// fallback.

@@ -96,11 +96,11 @@ func TestUntilShortensTheAcquireTimeoutDownToTheConnectTimeout(t *testing.T) {
 
 	ctx := Until(t.Context(), time.Now())
 	require.NoError(t, ctx.Err(), "statements are not interrupted")
-	limit, cause := db.timeout(ctx)
+	limit, cause := db.timeout(ctx, "")
 	require.Equal(t, connectTimeout, limit)
 	require.ErrorIs(t, cause, db.errLate)
 
-	limit, cause = db.timeout(Until(t.Context(), time.Now().Add(2*time.Hour)))
+	limit, cause = db.timeout(Until(t.Context(), time.Now().Add(2*time.Hour)), "")
 	require.Equal(t, time.Hour, limit)
 	require.ErrorIs(t, cause, db.errAcquire)
 }

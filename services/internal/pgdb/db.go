@@ -3,12 +3,16 @@ package pgdb
 import (
 	"context"
 	"fmt"
+	"math"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/queenmq/queen/services/internal/shares"
 )
 
 const (
@@ -29,9 +33,13 @@ const (
 
 // DB is a pool of sessions to one database. It is safe for concurrent use.
 type DB struct {
+	// LongWait is held by the one call that may wait long for a lock in the database. Take it only with TryLock.
+	LongWait sync.Mutex
+
 	cfg     Config
 	conn    *pgx.ConnConfig
 	pool    *pgxpool.Pool
+	shares  *shares.Set // of the connections, by the name of the call
 	waiting atomic.Int64
 
 	resets  resetThrottle
@@ -59,8 +67,12 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 	pc.MaxConnLifetime = 0 // release enforces the lifetime
 	pc.PingTimeout = pingTimeout
 	limit, _ := cfg.limits()
+	places := math.MaxInt
+	if cfg.Shared {
+		places = cfg.PoolSize
+	}
 	db := &DB{
-		cfg: cfg, conn: pc.ConnConfig, backoff: &connectBackoff{},
+		cfg: cfg, conn: pc.ConnConfig, backoff: &connectBackoff{}, shares: shares.New(places),
 		errStatement: fmt.Errorf("statement deadline of %s: %w", limit, context.DeadlineExceeded),
 		errAcquire:   fmt.Errorf("no connection within %s: %w", cfg.acquireTimeout(), context.DeadlineExceeded),
 		errLate:      fmt.Errorf("no connection before the deadline: %w", context.DeadlineExceeded),
@@ -171,7 +183,7 @@ func (db *DB) openSession(ctx context.Context) (*pgx.Conn, error) {
 // fn must run one statement or one transaction and keep no state between calls. Do calls it again
 // if the server aborted it because a function that it uses was replaced concurrently.
 func (db *DB) Do(ctx context.Context, name string, fn func(ctx context.Context, conn *pgx.Conn) error) error {
-	return withRetries(ctx, name, func(ctx context.Context) error { return db.try(ctx, fn) })
+	return withRetries(ctx, name, func(ctx context.Context) error { return db.try(ctx, name, fn) })
 }
 
 // DoOn is like Do, but runs on the caller's session. The session stays open after the server's
@@ -197,15 +209,15 @@ func withRetries(ctx context.Context, name string, try func(ctx context.Context)
 	return nil
 }
 
-func (db *DB) try(ctx context.Context, fn func(ctx context.Context, conn *pgx.Conn) error) error {
-	conn, err := db.acquire(ctx)
+func (db *DB) try(ctx context.Context, name string, fn func(ctx context.Context, conn *pgx.Conn) error) error {
+	conn, err := db.acquire(ctx, name)
 	if err != nil {
 		if other := db.cfg.Follows; other != nil && loginRejected(err) && db.open() == 0 {
-			return other.try(ctx, fn)
+			return other.try(ctx, name, fn)
 		}
 		return err
 	}
-	defer db.release(ctx, conn)
+	defer db.release(ctx, name, conn)
 	if err := db.tracker.checkUnchanged(ctx); err != nil {
 		return err
 	}
@@ -272,8 +284,9 @@ type Stat struct {
 // Stat returns the current state of the pool.
 func (db *DB) Stat() Stat {
 	s := db.pool.Stat()
+	waits, waited := db.shares.Waits()
 	return Stat{
 		Size: int(s.TotalConns()), Idle: int(s.IdleConns()), InUse: int(s.AcquiredConns()), Max: int(s.MaxConns()),
-		Waiting: int(db.waiting.Load()), Waits: s.EmptyAcquireCount(), WaitTime: s.EmptyAcquireWaitTime(),
+		Waiting: int(db.waiting.Load()), Waits: waits + s.EmptyAcquireCount(), WaitTime: waited + s.EmptyAcquireWaitTime(),
 	}
 }

@@ -111,11 +111,11 @@ func (w *watcher) redial(ctx context.Context) {
 func (w *watcher) checkPooled(ctx context.Context) (*serverState, error) {
 	limited, cancel := context.WithTimeoutCause(ctx, checkTimeout, ErrAbandoned)
 	defer cancel()
-	pooled, err := w.acquire(limited)
+	pooled, err := w.acquire(limited, "watch")
 	if err != nil {
 		return nil, err
 	}
-	defer w.release(ctx, pooled)
+	defer w.release(ctx, "watch", pooled)
 	conn := pooled.Conn().PgConn()
 	s, err := w.tracker.identify(limited, conn)
 	if err != nil {

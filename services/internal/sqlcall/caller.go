@@ -27,6 +27,7 @@ var ErrNoTenant = errors.New("no tenant or scope given")
 type Caller struct {
 	db        *pgdb.DB
 	noTenant  bool
+	yields    bool
 	queues    string      // as in Scope
 	unchanged func() bool // nil unless the call is confirmed
 }
@@ -71,9 +72,10 @@ func Within(db *pgdb.DB, s Scope) Caller {
 // Confirmed returns the Caller for a client's write that may change nothing, such as a repeated one. PostgreSQL would not
 // wait for a synchronous standby then, although the result depends on an earlier commit (invariant confirmed-commits).
 // Pushes, claims and acks do without it, because they lock their row before they decide, and a row lock counts as a write.
-func (c Caller) Confirmed() Caller { return c.ConfirmedIf(func() bool { return true }) }
+// The Caller is also Yielding.
+func (c Caller) Confirmed() Caller { return c.Yielding().ConfirmedIf(func() bool { return true }) }
 
-// ConfirmedIf is Confirmed for a frequent call. After a success it adds the round trip only if
+// ConfirmedIf confirms a frequent call. After a success it adds the round trip only if
 // unchanged reports that the call may have written nothing.
 func (c Caller) ConfirmedIf(unchanged func() bool) Caller {
 	c.unchanged = unchanged
@@ -82,6 +84,9 @@ func (c Caller) ConfirmedIf(unchanged func() bool) Caller {
 
 // Row runs a query that returns exactly one row, and scans it into dest.
 func (c Caller) Row(ctx context.Context, name, query string, args []any, dest ...any) error {
+	if c.yields {
+		return c.rowYielding(ctx, name, query, args, dest...)
+	}
 	return c.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, query, args...).Scan(dest...)
 	})

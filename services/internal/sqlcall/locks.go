@@ -2,7 +2,6 @@ package sqlcall
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -12,39 +11,88 @@ import (
 	"github.com/queenmq/queen/services/internal/lifecycle"
 )
 
-// This file limits how long calls wait for a cursor, which queen.ack keeps locked for as long as an
-// application's transaction lasts (invariant application-delays-one-cursor).
+// This file limits how long calls wait for a lock, which an application keeps for as long as its
+// transaction lasts (invariant application-delays-one-cursor).
 
 // ErrLocked means that a call stopped waiting for a lock, and changed nothing.
 var ErrLocked = errors.New("locked by another transaction")
 
 const (
-	// OperatorLockTimeout is how long an operator's call is repeated while it meets locks.
-	OperatorLockTimeout = 30 * time.Second
-	// The wait of one attempt doubles from operatorWaitMin, which is short because the attempt holds other rows.
-	operatorWaitMin = 100 * time.Millisecond
-	// OperatorWaitMax is the longest wait of one attempt. It is enough for the usual transactions of applications.
-	OperatorWaitMax = 500 * time.Millisecond
+	// yieldTimeout is how long a Yielding call is repeated, unless the statement timeout is shorter.
+	yieldTimeout = 30 * time.Second
+	// firstWait is the wait of the first attempt. It is enough for most locks that a service holds.
+	firstWait = 20 * time.Millisecond
+	// LongWait is enough for the usual transactions of applications. One attempt at a time waits so long,
+	// and the others for shortWait.
+	LongWait  = 500 * time.Millisecond
+	shortWait = 2 * time.Millisecond
 )
 
-// Operation is a confirmed Row for an operator's call that waits for cursors while it holds other locks.
-// An attempt that has to wait is rolled back, and the next one follows after twice as long. The call
-// fails with ErrLocked after OperatorLockTimeout.
-func (c Caller) Operation(ctx context.Context, name, query string, args []any, dest ...any) error {
-	deadline := time.Now().Add(OperatorLockTimeout)
-	for wait := operatorWaitMin; ; wait = min(2*wait, OperatorWaitMax) {
-		err := c.Confirmed().RowWaiting(ctx, wait, name, query, args, dest...)
-		if !errors.Is(err, ErrLocked) || time.Until(deadline) < 3*wait || !lifecycle.Sleep(ctx, 2*wait) {
-			return err
+// Yielding returns a Caller whose Row holds no connection, no other lock and no slot of Holding while another
+// transaction keeps a lock for long. An attempt that has to wait is rolled back, and repeated after a pause. The
+// call fails with ErrLocked after yieldTimeout.
+func (c Caller) Yielding() Caller {
+	c.yields = true
+	return c
+}
+
+func (c Caller) rowYielding(ctx context.Context, name, query string, args []any, dest ...any) error {
+	began := time.Now()
+	try := func(wait time.Duration) error { return c.RowWaiting(ctx, wait, name, query, args, dest...) }
+	err := try(firstWait)
+	for attempt, waited := 0, firstWait; errors.Is(err, ErrLocked); attempt++ {
+		deadline := began.Add(min(yieldTimeout, time.Duration(c.db.Config().StatementTimeout)*time.Millisecond))
+		// Those that the attempt held up get twice its time.
+		if !yield(ctx, max(2*waited, lifecycle.Backoff(attempt, firstWait, 2*LongWait)), deadline) {
+			break
 		}
+		if waited = shortWait; c.db.LongWait.TryLock() {
+			waited = LongWait
+		}
+		if err = try(waited); waited == LongWait {
+			c.db.LongWait.Unlock()
+		}
+	}
+	return err
+}
+
+type slotKey struct{}
+
+type slot struct {
+	acquire func(context.Context) (release func(), err error)
+	release func() // nil while the slot is not held
+}
+
+func (s *slot) leave() {
+	if s.release != nil {
+		s.release()
+		s.release = nil
 	}
 }
 
-// OperationJSON is Operation for a call that returns one JSON value.
-func (c Caller) OperationJSON(ctx context.Context, name, query string, args ...any) (json.RawMessage, error) {
-	var doc []byte
-	err := c.Operation(ctx, name, query, args, &doc)
-	return doc, err
+// Holding runs call in a slot that it takes with acquire. Yielding calls give the slot up during their
+// pauses, so call must make them one at a time.
+func Holding(ctx context.Context, acquire func(context.Context) (release func(), err error), call func(context.Context) error) (err error) {
+	s := &slot{acquire: acquire}
+	if s.release, err = acquire(ctx); err != nil {
+		return err
+	}
+	defer s.leave()
+	return call(context.WithValue(ctx, slotKey{}, s))
+}
+
+// yield pauses without the slot of Holding, and reports whether another attempt can start before the deadline.
+func yield(ctx context.Context, pause time.Duration, deadline time.Time) bool {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	s, _ := ctx.Value(slotKey{}).(*slot)
+	if s == nil {
+		return lifecycle.Sleep(ctx, pause)
+	}
+	if s.leave(); lifecycle.Sleep(ctx, pause) {
+		s.release, _ = s.acquire(ctx) // the caller reports the lock instead
+	}
+	return s.release != nil
 }
 
 // RowWaiting is Row with a limit on each wait for a lock, in one transaction and one round trip.
@@ -56,6 +104,10 @@ func (c Caller) RowWaiting(ctx context.Context, wait time.Duration, name, query 
 		return conn.SendBatch(ctx, &batch).Close()
 	}))
 }
+
+// LimitLockWaits ends a SELECT that has no further clauses, and that its caller repeats without a slot after a lock timeout.
+// The limit is above the usual wait for a row that many transactions write. The server evaluates the condition first.
+const LimitLockWaits = ` WHERE (SELECT set_config('lock_timeout', '250ms', TRUE)) IS NOT NULL`
 
 // MarkLocked wraps the error of a lock timeout in ErrLocked.
 func MarkLocked(err error) error {

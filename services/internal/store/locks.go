@@ -33,6 +33,9 @@ func (s *Store) lockingCursors(ctx context.Context, name string, wait time.Durat
 // pushAndAck calls a function that stores segments and then locks cursors. Its arguments are args, the limit on the wait for a
 // cursor, and the columns of the segments. The call is repeated without partition ids if one of them is stale.
 func pushAndAck(ctx context.Context, caller sqlcall.Caller, name, call string, segs []PushSegment, wait time.Duration, args ...any) ([]byte, error) {
+	if wait > 0 {
+		call += sqlcall.LimitLockWaits // an application may also hold a key, a timer or a new queue
+	}
 	try := func(known bool) ([]byte, error) {
 		c := newPushColumns(segs, known)
 		columns := []any{c.queues, c.partitions, c.counts, c.hashes, c.verified, c.blobs, c.pids, c.windows, c.suspectSegs, c.suspectBases}

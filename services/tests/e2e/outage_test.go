@@ -72,8 +72,8 @@ func TestStatementDeadline(t *testing.T) {
 
 	release = lockTable(t, b, "queues")
 	a = b.Post(t, "/api/v1/configure", `{"queue":"`+q+`"}`)
-	require.Equal(t, http.StatusInternalServerError, a.Status, a)
-	require.Regexp(t, `^configure failed: `, a.ErrorText(t))
+	require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
+	require.Equal(t, "locked by another transaction", a.ErrorText(t))
 	release()
 	b.Configure(t, q, `{}`)
 }

@@ -105,6 +105,7 @@ func (a *App) assemble(ctx context.Context) (err error) {
 	if a.cfg.Postgres.Keys, err = a.cfg.Encryption.Keyring(); err != nil {
 		return err
 	}
+	a.cfg.Postgres.Shared = true
 	if a.db, err = boot.Open(ctx, a.cfg.Postgres, a.cfg.Server.BootDBWait, a.tel, a.log); err != nil {
 		return err
 	}

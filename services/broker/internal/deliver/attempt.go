@@ -143,12 +143,13 @@ func (p *popState) admissionLimit() time.Duration { return max(time.Until(p.dead
 
 // admit takes a slot.
 func (p *popState) admit(ctx context.Context) (release func(), err error) {
+	queue := string(p.req.Tenant[:]) + p.req.Queue
 	if p.deadline.IsZero() {
-		return p.Admission.Acquire(ctx, limits.ClassPop)
+		return p.Admission.AcquirePop(ctx, queue)
 	}
 	limited, cancel := context.WithTimeout(ctx, p.admissionLimit())
 	defer cancel()
-	release, err = p.Admission.Acquire(limited, limits.ClassPop)
+	release, err = p.Admission.AcquirePop(limited, queue)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		err = ErrOverloaded
 	}

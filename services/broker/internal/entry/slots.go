@@ -7,16 +7,16 @@ import (
 	"fmt"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/shares"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 const (
 	// ManagementSlots is how many management calls may use the database concurrently. Some of them occupy a
-	// database core for a second, and dashboards must not delay messages.
+	// database core for a second, and dashboards must not delay messages. Calls of one kind leave a slot to the others.
 	ManagementSlots = 4
 	// ReadTimeout limits a read-only call, including its wait for a slot.
 	ReadTimeout = 15 * time.Second
@@ -24,13 +24,13 @@ const (
 
 // Slots limits how many management calls use the database at once. It is safe for concurrent use.
 type Slots struct {
-	free  *semaphore.Weighted
+	free  *shares.Set // by the verb of the call
 	admit func(ctx context.Context) (release func(), err error)
 }
 
 // NewSlots returns Slots whose calls also wait for admit, which gives them a lower priority than messages.
 func NewSlots(admit func(ctx context.Context) (release func(), err error)) *Slots {
-	return &Slots{free: semaphore.NewWeighted(ManagementSlots), admit: admit}
+	return &Slots{free: shares.New(ManagementSlots), admit: admit}
 }
 
 // Procedure is a database call that returns JSON.
@@ -56,18 +56,24 @@ func (s *Slots) Read(ctx context.Context, verb string, meaning error, procedure 
 // InSlot runs a database call once a slot is free. The clients of management calls do not expect
 // limits.ErrOverloaded, so a call that gets no slot fails as if the connection pool were exhausted.
 func InSlot[T any](ctx context.Context, s *Slots, verb string, call func(context.Context) (T, error)) (result T, err error) {
-	if err := s.free.Acquire(ctx, 1); err != nil {
-		return result, fmt.Errorf("%w: %w", pgdb.ErrExhausted, err)
+	err = sqlcall.Holding(ctx, func(ctx context.Context) (func(), error) { return s.acquire(ctx, verb) }, func(ctx context.Context) error {
+		result, err = call(ctx)
+		return dbcall.Failed(verb, err)
+	})
+	return result, err
+}
+
+func (s *Slots) acquire(ctx context.Context, verb string) (func(), error) {
+	if err := s.free.Acquire(ctx, verb); err != nil {
+		return nil, fmt.Errorf("%w: %w", pgdb.ErrExhausted, err)
 	}
-	defer s.free.Release(1)
 	release, err := s.admit(ctx)
-	switch {
-	case errors.Is(err, limits.ErrOverloaded):
-		return result, fmt.Errorf("%w: %s", pgdb.ErrExhausted, err.Error())
-	case err != nil:
-		return result, err
+	if err == nil {
+		return func() { release(); s.free.Release(verb) }, nil
 	}
-	defer release()
-	result, err = call(ctx)
-	return result, dbcall.Failed(verb, err)
+	s.free.Release(verb)
+	if errors.Is(err, limits.ErrOverloaded) {
+		err = fmt.Errorf("%w: %s", pgdb.ErrExhausted, err.Error())
+	}
+	return nil, err
 }

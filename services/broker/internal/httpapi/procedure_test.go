@@ -41,14 +41,14 @@ func TestManagementCallsAreAdmitted(t *testing.T) {
 	for range calls {
 		work.Go(func() { b.want(http.MethodGet, "/api/v1/resources/queues", "", http.StatusOK, `{}`) })
 	}
-	for range entry.ManagementSlots {
+	for range entry.ManagementSlots - 1 { // one is left to other routes
 		<-arrived
 	}
 	require.Empty(t, arrived, "the others wait")
 	close(open)
 	work.Wait()
 	require.EqualValues(t, calls, admitted.Load())
-	require.EqualValues(t, entry.ManagementSlots, most.Load())
+	require.EqualValues(t, entry.ManagementSlots-1, most.Load())
 	require.Zero(t, inside.Load())
 }
 

@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/shares"
 )
 
 // ErrOverloaded means that a request got no slot within the limits. The request had no effect, so
@@ -29,6 +30,7 @@ type Admission struct {
 	cfg        AdmissionConfig
 	rejections [classes]meters.Counter
 	timeout    sharedTimeout
+	popped     *shares.Set // the slots of pops, by queue
 
 	// mu protects the fields below. No other lock of the broker is taken under it.
 	mu        sync.Mutex
@@ -49,7 +51,7 @@ type classState struct {
 // NewAdmission returns an Admission with all slots free.
 func NewAdmission(cfg AdmissionConfig, meter metric.Meter) *Admission {
 	cfg.MaxWait = cmp.Or(cfg.MaxWait, MaxWaitDefault)
-	g := &Admission{cfg: cfg}
+	g := &Admission{cfg: cfg, popped: shares.New(cfg.perClass())}
 	g.createMetrics(meter)
 	return g
 }
@@ -59,6 +61,31 @@ func NewAdmission(cfg AdmissionConfig, meter metric.Meter) *Admission {
 // ends first.
 func (g *Admission) Acquire(ctx context.Context, c Class) (release func(), err error) {
 	return g.acquire(ctx, c, true)
+}
+
+// AcquirePop is Acquire for a pop. The pops of one queue leave slots to the others, because they all wait if it is locked.
+func (g *Admission) AcquirePop(ctx context.Context, queue string) (release func(), err error) {
+	leave := func() {}
+	if !g.popped.Admits(queue) {
+		if leave, err = g.Enter(ctx, ClassPop); err != nil {
+			return nil, err
+		}
+	}
+	limited, cancel := context.WithTimeout(ctx, g.cfg.MaxWait)
+	defer cancel()
+	err = g.popped.Acquire(limited, queue)
+	if leave(); err != nil {
+		if ctx.Err() == nil {
+			g.rejections[ClassPop].Add(ctx, 1)
+		}
+		return nil, cmp.Or(ctx.Err(), ErrOverloaded)
+	}
+	slot, err := g.Acquire(ctx, ClassPop)
+	if err != nil {
+		g.popped.Release(queue)
+		return nil, err
+	}
+	return func() { slot(); g.popped.Release(queue) }, nil
 }
 
 // AcquireShared is like Acquire, for a transaction that serves requests counted by Enter. It
@@ -161,9 +188,14 @@ func (g *Admission) queueFull(c Class) bool {
 	return l.waiting.len+l.entered >= g.cfg.MaxWaiting
 }
 
-// admits reports whether a class may take a slot.
+// admits reports whether a class may take a slot. Beyond their shares, the features leave room for all others.
 func (g *Admission) admits(c Class) bool {
-	return g.total < g.cfg.Slots && g.classes[c].inUse < g.cfg.perClass()
+	held, free := g.classes[c].inUse, g.cfg.Slots-g.total
+	return free > 0 && held < g.cfg.perClass() && (c < ClassTransaction || g.belowShare(c) || shares.Fits(held, free))
+}
+
+func (g *Admission) belowShare(c Class) bool {
+	return g.classes[c].inUse < int(c.share()*float64(g.cfg.Slots))
 }
 
 func (g *Admission) take(c Class) {
@@ -203,12 +235,12 @@ func (g *Admission) grantWaiting() {
 // down, and otherwise the one whose turn starts earliest.
 func (g *Admission) next() (best Class, found bool) {
 	below := false
-	for _, c := range wakeOrder() {
+	for c := range classes {
 		l := &g.classes[c]
 		if below || l.waiting.len == 0 || !g.admits(c) {
 			continue
 		}
-		below = l.inUse < int(c.share()*float64(g.cfg.Slots))
+		below = g.belowShare(c)
 		if below || !found || g.start(c) < g.start(best) {
 			best, found = c, true
 		}

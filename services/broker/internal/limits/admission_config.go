@@ -1,32 +1,33 @@
 package limits
 
 import (
+	"cmp"
 	"time"
 )
 
 // Class is the kind of work for which a slot is taken.
 type Class int
 
-// The classes. A transaction request counts as ClassPush, because both hold partition locks. Maint is
-// background work, and ClassRound a transaction that pushes, acks and claims share.
+// The classes, in the order in which they get a free slot. A round is a transaction that pushes, acks and claims share.
+// Otherwise finishing work comes before delivering work, which comes before accepting more. Each feature has a class of
+// its own, so that its callers cannot take the slots of ordinary messages. Maint is background work and management.
 const (
-	ClassPush Class = iota
-	ClassPop
+	ClassRound Class = iota
 	ClassAck
+	ClassPop
+	ClassPush
+	ClassTransaction // the first of the features
+	ClassStream
+	ClassSQS
+	ClassDelayed
+	ClassWait
 	ClassMaint
-	ClassRound
 	classes
 )
 
 // String returns the name of the class in metrics and logs.
 func (c Class) String() string {
-	return [classes]string{"push", "pop", "ack", "maint", "round"}[c]
-}
-
-// wakeOrder returns the order in which waiting classes get a free slot. A round serves many requests. Otherwise finishing
-// work comes before delivering work, which comes before accepting more.
-func wakeOrder() [classes]Class {
-	return [classes]Class{ClassRound, ClassAck, ClassPop, ClassPush, ClassMaint}
+	return [classes]string{"round", "ack", "pop", "push", "transaction", "stream", "sqs", "delayed", "wait", "maint"}[c]
 }
 
 // AdmissionConfig says how many write transactions run at once, and how many requests wait.
@@ -61,7 +62,7 @@ func SlotsFor(poolSize int) int { return min(poolSize-min(poolReserve, poolSize/
 func (c *AdmissionConfig) perClass() int { return max(fewSlots, c.Slots*2/3) }
 
 // share ranks a waiting class once all slots are taken. Pops and acks get more than pushes, so that a backlog shrinks
-// under overload. The share of rounds comes on top of the others, which sum to 1.
+// under overload. The shares of rounds and features come on top of the others, which sum to 1.
 func (c Class) share() float64 {
-	return [classes]float64{ClassPush: 0.25, ClassPop: 0.40, ClassAck: 0.30, ClassMaint: 0.05, ClassRound: 0.5}[c]
+	return cmp.Or([classes]float64{ClassPush: 0.25, ClassPop: 0.40, ClassAck: 0.30, ClassMaint: 0.05, ClassRound: 0.5}[c], 0.125)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/metric/noop"
 	"go.uber.org/goleak"
 
 	"github.com/queenmq/queen/services/broker/internal/brokertest"
@@ -254,5 +255,23 @@ func TestSharedTimeoutFiresWithinOnePercentOfMaxWait(t *testing.T) {
 			})
 		}
 		waiters.Wait()
+	})
+}
+
+func TestStuckFeaturesAndQueuesLeaveSlots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := limits.NewAdmission(limits.AdmissionConfig{Slots: 32, MaxWaiting: 100}, noop.Meter{})
+		fill := func(acquire func() (func(), error)) (held int) {
+			for ; ; held++ {
+				if _, err := acquire(); err != nil {
+					require.ErrorIs(t, err, limits.ErrOverloaded)
+					return held
+				}
+			}
+		}
+		require.Equal(t, 11, fill(func() (func(), error) { return g.AcquirePop(t.Context(), "locked") }))
+		require.Equal(t, 11, fill(func() (func(), error) { return g.Acquire(t.Context(), limits.ClassSQS) }))
+		require.Equal(t, 6, fill(func() (func(), error) { return g.Acquire(t.Context(), limits.ClassDelayed) }))
+		require.Equal(t, 4, fill(func() (func(), error) { return g.AcquirePop(t.Context(), "free") }))
 	})
 }

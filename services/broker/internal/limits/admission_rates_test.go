@@ -37,8 +37,8 @@ func TestRatesLogSlotsAndWaitersPerClass(t *testing.T) {
 		synctest.Wait()
 		stop()
 		require.NoError(t, <-done)
-		require.Contains(t, lines.String(), `adm_budget=1 adm_lanes.push="1/1 +0" adm_lanes.pop="0/1 +1" `+
-			`adm_lanes.ack="0/1 +0" adm_lanes.maint="0/1 +0" adm_lanes.round="0/1 +0" oldest_wait_ms=1250`)
+		require.Contains(t, lines.String(), `adm_budget=1 adm_lanes.round="0/1 +0" adm_lanes.ack="0/1 +0" adm_lanes.pop="0/1 +1" adm_lanes.push="1/1 +0"`)
+		require.Contains(t, lines.String(), `adm_lanes.maint="0/1 +0" oldest_wait_ms=1250`)
 		cancel()
 		release()
 		synctest.Wait()

@@ -8,9 +8,9 @@
 // # Admission: slots
 //
 // Each transaction on the hot path holds one slot, which it takes before its connection. While slots
-// are free, any class may take up to two thirds of them. Otherwise requests wait in one FIFO queue per class.
-// A freed slot goes to a waiting class that holds less than its share, in the order round, ack, pop,
-// push, maint. If there is none, the classes take turns in proportion to their shares, so that none
+// are free, rounds, acks, pops and pushes may each take up to two thirds of them, and a feature half of those
+// that the others leave. Otherwise requests wait in one FIFO queue per class. A freed slot goes to the first
+// waiting class that holds less than its share. If there is none, the classes take turns in proportion to their shares, so that none
 // starves even with very few slots.
 //
 //	Acquire ── free slot ──────────────────────────► admitted ── release ─► done

@@ -137,9 +137,9 @@ func TestKVSharedStatementLocksInKeyOrder(t *testing.T) {
 	b.InTx(func(ctx context.Context, tx pgx.Tx) {
 		_, err := tx.Exec(ctx, `SELECT FROM queen.kv WHERE key = 'm' FOR UPDATE`)
 		require.NoError(t, err)
-		group.Go(func() error {
-			_, err := b.apply(incr("z", `"delta":1`), incr("m", `"delta":1`), incr("a", `"delta":1`), incr("b", `"delta":1`))
-			return err
+		group.Go(func() error { // the broker's call would release its locks after a short wait
+			ops := list([]string{incr("z", `"delta":1`), incr("m", `"delta":1`), incr("a", `"delta":1`), incr("b", `"delta":1`)})
+			return b.Try(`SELECT queen.kv_apply_v1($1, $2)`, []byte(ops), store.DefaultTenant())
 		})
 		require.NoError(t, sqltest.WaitUntilBlocked(ctx, tx, 1))
 		require.NoError(t, b.Try(`SELECT FROM queen.kv WHERE key = 'z' FOR UPDATE NOWAIT`), "it waits for m and does not hold z")

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/dedup"
 	"github.com/queenmq/queen/services/internal/envelope"
@@ -58,11 +59,18 @@ func (r *pushRequest) stage(ctx context.Context, deadline time.Time) error {
 	}
 	ctx = context.WithoutCancel(ctx)
 	var repeats []delayedRepeat
-	err := dbcall.Retry(ctx, deadline, func(ctx context.Context) (err error) {
-		if repeats, err = r.submitDelayed(ctx, false); sqlcall.MustEncrypt(err) {
-			repeats, err = r.submitDelayed(ctx, true)
+	err := dbcall.WhileLocked(ctx, deadline, func(time.Duration) error {
+		release, err := r.Admission.Acquire(ctx, limits.ClassDelayed)
+		if err != nil {
+			return err
 		}
-		return err
+		defer release()
+		return dbcall.Retry(ctx, deadline, func(ctx context.Context) (err error) {
+			if repeats, err = r.submitDelayed(ctx, false); sqlcall.MustEncrypt(err) {
+				repeats, err = r.submitDelayed(ctx, true)
+			}
+			return sqlcall.MarkLocked(err)
+		})
 	})
 	outcome := Message{Outcome: Queued}
 	if err != nil {
@@ -167,6 +175,6 @@ func (r *pushRequest) submitDelayed(ctx context.Context, exact bool) ([]delayedR
 	}
 	ctx = pgdb.UnchangedSince(ctx, time.Now()) // the watermarks describe one database
 	return sqlcall.Rows[delayedRepeat](ctx, sqlcall.For(r.Stager.DB, r.tenant).Confirmed(), "delay messages",
-		`SELECT * FROM queen.log_push_delayed_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18)`,
+		`SELECT * FROM queen.log_push_delayed_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18)`+sqlcall.LimitLockWaits,
 		append([]any{r.tenant, r.sub, ids, names, partitions, txns, payloads, sealed, messageHeaders, millis, times}, r.delayedMarks(ctx)...)...)
 }

@@ -105,8 +105,8 @@ func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string
 	}
 	// Delayed items come last, so that a short delay cannot overtake the others.
 	if len(delays) > 0 {
-		if err := r.stage(ctx, deadline); sqlcall.Suspended(err) && len(delays) == len(items) {
-			return nil, sqlcall.SuspendedError(tenant)
+		if err := r.stage(ctx, deadline); len(delays) == len(items) && (sqlcall.Suspended(err) || errors.Is(err, ErrOverloaded)) {
+			return nil, err
 		}
 	}
 	s.metrics.results(r.results)

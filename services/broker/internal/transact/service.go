@@ -194,7 +194,7 @@ func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub str
 	}
 	var resp wire.TxResponse
 	err = dbcall.WhileLocked(ctx, t.until, func(cursorWait time.Duration) error {
-		release, err := s.Admission.Acquire(ctx, limits.ClassPush)
+		release, err := s.Admission.Acquire(ctx, limits.ClassTransaction)
 		if err != nil {
 			return err
 		}

@@ -45,12 +45,12 @@ func (d Database) Configure(ctx context.Context, tenant uuid.UUID, queue string,
 // the queue may be left with only some of them.
 func (d Database) DeleteQueue(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error) {
 	for deleted := deleteTimerRows; deleted == deleteTimerRows; {
-		err := sqlcall.For(d.DB, tenant).Operation(ctx, "delete timers", `SELECT queen.delete_queue_timers_v1($1, $2, $3)`, []any{queue, tenant, deleteTimerRows}, &deleted)
+		err := sqlcall.For(d.DB, tenant).Confirmed().Row(ctx, "delete timers", `SELECT queen.delete_queue_timers_v1($1, $2, $3)`, []any{queue, tenant, deleteTimerRows}, &deleted)
 		if err != nil {
 			return nil, err
 		}
 	}
-	return sqlcall.For(d.DB, tenant).OperationJSON(ctx, "delete queue", `SELECT queen.delete_queue_v1($1, $2) || queen.consumer_polling_groups_v1($1, $2)`, queue, tenant)
+	return sqlcall.For(d.DB, tenant).Confirmed().JSON(ctx, "delete queue", `SELECT queen.delete_queue_v1($1, $2) || queen.consumer_polling_groups_v1($1, $2)`, queue, tenant)
 }
 
 // EndEncryption switches a queue's encryptionEnabled off (queue_end_encryption_v1). For an unknown queue the result is
@@ -115,7 +115,7 @@ func (d Database) PurgeStep(ctx context.Context, p PurgeTarget, kind PurgeKind, 
 	if step.singly = last.singly && last.More; step.singly {
 		partitions = 1
 	}
-	err = sqlcall.For(d.DB, p.Tenant).Operation(ctx, "purge", `SELECT COALESCE(r_missing, ''), r_cutoff, r_next IS NOT NULL, COALESCE(r_next, ''), r_deleted, r_groups
+	err = sqlcall.For(d.DB, p.Tenant).Confirmed().Row(ctx, "purge", `SELECT COALESCE(r_missing, ''), r_cutoff, r_next IS NOT NULL, COALESCE(r_next, ''), r_deleted, r_groups
 		FROM queen.log_purge_step_v1($1, $2, NULLIF($3, ''), $4, $5, $6, $7, $8, $9)`,
 		[]any{p.Tenant, p.Queue, p.Partition, string(kind), p.DryRun, last.cutoff, last.next, partitions, PurgeStepRows},
 		&step.Missing, &step.cutoff, &step.More, &step.next, &step.Deleted, &step.Groups)

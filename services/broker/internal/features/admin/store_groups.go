@@ -145,7 +145,7 @@ func (d Database) SeekStep(ctx context.Context, tenant uuid.UUID, queue, group s
 // SeekPartition moves the cursor of a group in one partition (log_seek_partition_v1).
 func (d Database) SeekPartition(ctx context.Context, tenant uuid.UUID, queue, partition, group string, to SeekTo) (json.RawMessage, error) {
 	end, at := to.args()
-	return sqlcall.For(d.DB, tenant).OperationJSON(ctx, "seek partition", `SELECT queen.log_seek_partition_v1($1, $2, $3, $4, $5, $6, $7)`,
+	return sqlcall.For(d.DB, tenant).Confirmed().JSON(ctx, "seek partition", `SELECT queen.log_seek_partition_v1($1, $2, $3, $4, $5, $6, $7)`,
 		group, queue, partition, end, at, tenant, to.Offset)
 }
 
@@ -188,7 +188,7 @@ func groupStep(ctx context.Context, caller sqlcall.Caller, name, call string, ar
 	var next GroupStep
 	var after *uuid.UUID
 	var out []byte
-	if err := caller.Operation(ctx, name, call, args, &after, &next.done, &out); err != nil {
+	if err := caller.Confirmed().Row(ctx, name, call, args, &after, &next.done, &out); err != nil {
 		return GroupStep{}, err
 	}
 	next.Answer = out

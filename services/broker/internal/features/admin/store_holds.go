@@ -105,7 +105,7 @@ type Head struct {
 // (log_skip_begin_v1). It changes nothing if offset is given and is not that of the head.
 func (d Database) BeginSkip(ctx context.Context, at TenantScope, offset *int64) (Head, error) {
 	var h Head
-	err := sqlcall.For(d.DB, at.Tenant).Operation(ctx, "begin skip",
+	err := sqlcall.For(d.DB, at.Tenant).Confirmed().Row(ctx, "begin skip",
 		`SELECT COALESCE(r_missing, ''), r_pid, r_offset, COALESCE(r_error, '') FROM queen.log_skip_begin_v1($1, $2, $3, $4, $5)`,
 		[]any{at.Group, at.Queue, at.Partition, offset, at.Tenant}, &h.Missing, &h.PartitionID, &h.Offset, &h.LastError)
 	return h, err

@@ -65,7 +65,7 @@ func failure(err error) *wire.RejectionError {
 		return unavailable("connection", "the database cannot be reached")
 	case errors.Is(err, pgdb.ErrStandbyWait):
 		return unavailable("kv_timeout", dbcall.Detail(err))
-	case errors.Is(err, context.DeadlineExceeded), pgdb.SQLState(err) == codeCanceled:
+	case errors.Is(err, context.DeadlineExceeded), pgdb.SQLState(err) == codeCanceled, errors.Is(err, sqlcall.ErrLocked):
 		return unavailable("kv_timeout", dbcall.TimeoutText)
 	case !fromServer:
 		return unavailable("connection", "the connection to the database was lost")

@@ -19,18 +19,18 @@ type Database struct{ DB *pgdb.DB }
 // result is an array with one element per operation. Invalid operations return *KVRequestError, and a
 // required write that was not applied returns *KVPreconditionError.
 func (d Database) KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
-	return d.kvOperations(ctx, `SELECT queen.kv_apply_v1($1, $2)`, tenant, ops)
+	return kvOperations(ctx, sqlcall.For(d.DB, tenant).Yielding(), `SELECT queen.kv_apply_v1($1, $2)`, tenant, ops)
 }
 
 // KVTogether is like KVApply for a batch of operations from several callers (kv_together_v1). It
 // waits only briefly for a locked key. After any error the operations must be retried one by one.
 func (d Database) KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
-	return d.kvOperations(ctx, `SELECT queen.kv_together_v1($1, $2)`, tenant, ops)
+	return kvOperations(ctx, sqlcall.For(d.DB, tenant), `SELECT queen.kv_together_v1($1, $2)`, tenant, ops)
 }
 
-func (d Database) kvOperations(ctx context.Context, call string, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
+func kvOperations(ctx context.Context, caller sqlcall.Caller, call string, tenant uuid.UUID, ops json.RawMessage) (json.RawMessage, error) {
 	var out []byte
-	caller := sqlcall.For(d.DB, tenant).ConfirmedIf(func() bool { return noWriteApplied(out) })
+	caller = caller.ConfirmedIf(func() bool { return noWriteApplied(out) })
 	if err := caller.Row(ctx, "key/value operations", call, []any{[]byte(ops), tenant}, &out); err != nil {
 		return nil, store.KVError(err)
 	}

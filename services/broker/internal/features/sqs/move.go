@@ -163,7 +163,7 @@ func (mv *move) transfer(ctx context.Context, target *queue, copies []message) e
 			handles[i] = copies[i].source
 		}
 		var taken []int
-		err := mv.inSlot(ctx, limits.ClassPush, "move", func(ctx context.Context) error {
+		err := mv.inSlot(ctx, "move", func(ctx context.Context) error {
 			return target.write(ctx, copies, func(segments Segments) (stored bool, err error) {
 				taken, err = mv.database().SQSMove(ctx, mv.StoredQueue, target.StoredQueue, handles, segments, taskID)
 				return taken == nil, err

@@ -13,7 +13,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/collector"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/store"
@@ -48,10 +47,10 @@ func (s *Service) newQueue(stored StoredQueue) *queue {
 	q := &queue{Service: s, StoredQueue: &stored, rules: rulesOf(stored.Attributes)}
 	stored.Attributes, stored.Tags = nil, nil
 	q.nextPartition.Store(rand.Uint32()) // so that brokers seldom meet in a partition
-	q.sends = newShared(s, limits.ClassPush, "sqs send", q.storeMessages, sendFits)
-	q.receives = newShared(s, limits.ClassPop, "sqs receive", q.claimMessages, receiveFits)
-	q.deletes = newShared(s, limits.ClassAck, "sqs delete", q.deleteMessages, nil)
-	q.changes = newShared(s, limits.ClassAck, "sqs change", q.changeMessages, nil)
+	q.sends = newShared(s, "sqs send", q.storeMessages, sendFits)
+	q.receives = newShared(s, "sqs receive", q.claimMessages, receiveFits)
+	q.deletes = newShared(s, "sqs delete", q.deleteMessages, nil)
+	q.changes = newShared(s, "sqs change", q.changeMessages, nil)
 	return q
 }
 
@@ -70,7 +69,7 @@ func enter(call *entry.Call, op *entry.Operation, name string) error {
 
 // read returns a queue from the database, or nil.
 func (s *Service) read(ctx context.Context, tenant uuid.UUID, name string) (stored *StoredQueue, err error) {
-	err = s.inSlot(ctx, limits.ClassMaint, "read queue", func(ctx context.Context) (err error) {
+	err = s.inSlot(ctx, "read queue", func(ctx context.Context) (err error) {
 		stored, err = s.database().SQSQueue(ctx, tenant, name)
 		return err
 	})

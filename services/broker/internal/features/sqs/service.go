@@ -47,8 +47,8 @@ func New(c *core.Core, management *admin.Service) *Service {
 }
 
 // inSlot makes a database call in an admission slot of its own. verb names it in errors.
-func (s *Service) inSlot(ctx context.Context, class limits.Class, verb string, call func(context.Context) error) error {
-	release, err := s.Admission.Acquire(ctx, class)
+func (s *Service) inSlot(ctx context.Context, verb string, call func(context.Context) error) error {
+	release, err := s.Admission.Acquire(ctx, limits.ClassSQS)
 	if err != nil {
 		return err
 	}

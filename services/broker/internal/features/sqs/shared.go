@@ -20,7 +20,6 @@ const (
 // shared runs the concurrent requests of one kind on one queue in a common transaction.
 type shared[In, Out any] struct {
 	service *Service
-	class   limits.Class
 	verb    string
 	// run returns one result for each request. It must be repeatable after an error.
 	run     func(context.Context, []In) ([]Out, error)
@@ -29,12 +28,12 @@ type shared[In, Out any] struct {
 
 // newShared builds a shared. fits reports whether a request may join others, and may be nil.
 func newShared[In, Out any](
-	s *Service, class limits.Class, verb string, run func(context.Context, []In) ([]Out, error), fits func([]*dbcall.Waiter[In, Out], In) bool,
+	s *Service, verb string, run func(context.Context, []In) ([]Out, error), fits func([]*dbcall.Waiter[In, Out], In) bool,
 ) *shared[In, Out] {
-	t := &shared[In, Out]{service: s, class: class, verb: verb, run: run}
+	t := &shared[In, Out]{service: s, verb: verb, run: run}
 	t.batcher = dbcall.NewBatcher(dbcall.Policy[In, Out]{
 		StuckAfter: stuckAfter, Flush: t.flush,
-		Acquire: func() (func(), error) { return s.Admission.AcquireShared(context.Background(), class) },
+		Acquire: func() (func(), error) { return s.Admission.AcquireShared(context.Background(), limits.ClassSQS) },
 		Accept: func(batch []*dbcall.Waiter[In, Out], w *dbcall.Waiter[In, Out]) bool {
 			return len(batch) == 0 || len(batch) < maxShared && (fits == nil || fits(batch, w.In))
 		},
@@ -45,7 +44,7 @@ func newShared[In, Out any](
 // do runs one request. If its transaction meets a lock, it goes on alone, so that it waits only for its own partitions.
 func (t *shared[In, Out]) do(ctx context.Context, in In) (out Out, err error) {
 	gate := t.service.Admission
-	leave, err := gate.Enter(ctx, t.class)
+	leave, err := gate.Enter(ctx, limits.ClassSQS)
 	if err != nil {
 		return out, err
 	}
@@ -55,7 +54,7 @@ func (t *shared[In, Out]) do(ctx context.Context, in In) (out Out, err error) {
 		return out, err
 	}
 	err = dbcall.WhileLocked(ctx, time.Now().Add(conflictTimeout), func(time.Duration) error {
-		return t.service.inSlot(ctx, t.class, t.verb, func(ctx context.Context) error {
+		return t.service.inSlot(ctx, t.verb, func(ctx context.Context) error {
 			results, err := t.run(ctx, []In{in})
 			if err == nil {
 				out = results[0]

@@ -23,7 +23,7 @@ func TestARequestThatTheDatabaseRejectsFailsNoOtherInItsTransaction(t *testing.T
 		const requests, bad = 9, 5
 		rejected, largest := &pgconn.PgError{Code: "22001"}, 0
 		s := &Service{Core: &core.Core{Admission: brokertest.Admission(limits.AdmissionConfig{})}}
-		doubling := newShared(s, limits.ClassPush, "test", func(_ context.Context, numbers []int) (doubled []int, _ error) {
+		doubling := newShared(s, "test", func(_ context.Context, numbers []int) (doubled []int, _ error) {
 			largest = max(largest, len(numbers))
 			time.Sleep(time.Millisecond) // the others arrive meanwhile
 			for _, n := range numbers {

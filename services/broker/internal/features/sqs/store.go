@@ -61,7 +61,7 @@ type Rules struct {
 // SQSPutQueue replaces the revision of q or, if that is zero, creates the queue (sqs_put_queue_v1). No map may be nil.
 func (d Database) SQSPutQueue(ctx context.Context, q *StoredQueue, r Rules) error {
 	const call = `SELECT queen.sqs_put_queue_v1($1, $2, $3, $4, $5, $6, $7, NULLIF($8, ''), NULLIF($9, 0), $10, $11)`
-	return sqlcall.For(d.DB, q.Tenant).Operation(ctx, "put SQS queue", call, []any{
+	return sqlcall.For(d.DB, q.Tenant).Confirmed().Row(ctx, "put SQS queue", call, []any{
 		q.Tenant, q.Name, uuid.NullUUID{UUID: q.Revision, Valid: q.Revision != uuid.Nil}, q.FIFO, q.Attributes, q.Tags,
 		r.DelaySeconds, r.DeadLetterQueue, r.MaxReceives, r.Options, r.Defaults,
 	}, nil)
@@ -70,7 +70,7 @@ func (d Database) SQSPutQueue(ctx context.Context, q *StoredQueue, r Rules) erro
 // SQSAdoptStep does the next step of adopting a native queue, if one is left (sqs_adopt_step_v1). It always waits
 // for the synchronous standbys.
 func (d Database) SQSAdoptStep(ctx context.Context, tenant uuid.UUID, name string) (more bool, err error) {
-	err = sqlcall.For(d.DB, tenant).Operation(ctx, "adopt queue", `SELECT queen.sqs_adopt_step_v1($1, $2)`, []any{tenant, name}, &more)
+	err = sqlcall.For(d.DB, tenant).Confirmed().Row(ctx, "adopt queue", `SELECT queen.sqs_adopt_step_v1($1, $2)`, []any{tenant, name}, &more)
 	return more, err
 }
 

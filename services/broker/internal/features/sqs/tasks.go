@@ -10,7 +10,6 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wakeup"
 )
@@ -168,7 +167,7 @@ func (q *queue) step(ctx context.Context, task *StoredTask) error {
 	began, more := time.Now(), task.Status == taskRunning
 	for left := valueOr(task.Rate, maxTaskRate); more && left > 0 && time.Since(began) < time.Second; {
 		var hidden ReceiveResult
-		err := q.inSlot(ctx, limits.ClassMaint, "move", func(ctx context.Context) (err error) {
+		err := q.inSlot(ctx, "move", func(ctx context.Context) (err error) {
 			hidden, err = q.database().SQSReceive(ctx, q.StoredQueue, ReceiveCall{
 				Requests: []Claim{{Count: 1}}, MaxMoves: min(left, maxMove), MoveBefore: &task.StartedAt,
 			})

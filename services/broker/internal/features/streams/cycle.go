@@ -142,7 +142,7 @@ func (c *cycle) commit(ctx context.Context) (out store.CycleResult, err error) {
 	}
 	err = dbcall.WhileLocked(ctx, c.until, func(cursorWait time.Duration) error {
 		var release func()
-		if release, notAdmitted = c.Admission.Acquire(ctx, limits.ClassPush); notAdmitted != nil {
+		if release, notAdmitted = c.Admission.Acquire(ctx, limits.ClassStream); notAdmitted != nil {
 			return notAdmitted
 		}
 		defer release()

@@ -39,13 +39,11 @@ type Service struct {
 }
 
 // call runs a database call that is safe to repeat, in an admission slot.
-func (s *Service) call(ctx context.Context, class limits.Class, op func(context.Context) error) error {
-	release, err := s.Admission.Acquire(ctx, class)
-	if err != nil {
-		return err
-	}
-	defer release()
-	return s.failure(dbcall.RetryRead(ctx, time.Now().Add(deadline), op))
+func (s *Service) call(ctx context.Context, op func(context.Context) error) error {
+	admit := func(ctx context.Context) (func(), error) { return s.Admission.Acquire(ctx, limits.ClassStream) }
+	return sqlcall.Holding(ctx, admit, func(ctx context.Context) error {
+		return s.failure(dbcall.RetryRead(ctx, time.Now().Add(deadline), op))
+	})
 }
 
 // failure converts the error of a database call. It returns nil for nil.
@@ -79,7 +77,7 @@ func (s *Service) Register(ctx context.Context, scope sqlcall.Scope, q Query) (R
 	var out Registered
 	var reset bool
 	for more := true; more; more = out.Pending {
-		err := s.call(ctx, limits.ClassMaint, func(ctx context.Context) (err error) {
+		err := s.call(ctx, func(ctx context.Context) (err error) {
 			out, err = s.database().RegisterStreamQuery(ctx, scope, q)
 			return err
 		})
@@ -103,7 +101,7 @@ func (s *Service) Register(ctx context.Context, scope sqlcall.Scope, q Query) (R
 // whether the query existed.
 func (s *Service) Delete(ctx context.Context, scope sqlcall.Scope, name string) (existed bool, err error) {
 	for pending := true; pending && err == nil; {
-		err = s.call(ctx, limits.ClassMaint, func(ctx context.Context) error {
+		err = s.call(ctx, func(ctx context.Context) error {
 			deleted, more, err := s.database().DeleteStreamQuery(ctx, scope, name)
 			existed, pending = existed || deleted || more, more
 			return err
@@ -149,7 +147,7 @@ func (s *Service) read(ctx context.Context, tenant uuid.UUID, read StateRead, me
 			return nil, err
 		}
 		var rows StateRows
-		err := s.call(ctx, limits.ClassPop, func(ctx context.Context) (err error) {
+		err := s.call(ctx, func(ctx context.Context) (err error) {
 			rows, err = s.database().StreamState(ctx, tenant, read)
 			return err
 		})

@@ -47,7 +47,7 @@ func (d Database) EraseTenant(ctx context.Context, tenant uuid.UUID) (outcome st
 // ErasureStep does the next step of a tenant's erasure and returns the rows that it worked on, which is 0 after the
 // last step (tenant_erase_step_v1). It fails with ErrLocked instead of waiting long.
 func (d Database) ErasureStep(ctx context.Context, tenant uuid.UUID, rows int) (worked int64, err error) {
-	err = sqlcall.For(d.DB, tenant).RowWaiting(ctx, sqlcall.OperatorWaitMax, "erasure step", `SELECT queen.tenant_erase_step_v1($1, $2)`, []any{tenant, rows}, &worked)
+	err = sqlcall.For(d.DB, tenant).RowWaiting(ctx, sqlcall.LongWait, "erasure step", `SELECT queen.tenant_erase_step_v1($1, $2)`, []any{tenant, rows}, &worked)
 	return worked, err
 }
 

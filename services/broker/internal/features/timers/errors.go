@@ -87,7 +87,7 @@ func failure(err error) *wire.RejectionError {
 		return unavailable(reasonConnection, "the database cannot be reached")
 	case errors.Is(err, pgdb.ErrStandbyWait):
 		return unavailable(reasonTimeout, dbcall.Detail(err))
-	case errors.Is(err, context.DeadlineExceeded), dbcall.Canceled(err):
+	case errors.Is(err, context.DeadlineExceeded), dbcall.Canceled(err), errors.Is(err, sqlcall.ErrLocked):
 		return unavailable(reasonTimeout, dbcall.TimeoutText)
 	case sqlcall.Unreadable(err):
 		return broken(CodeError, reasonUnreadable, err.Error())

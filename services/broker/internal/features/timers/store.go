@@ -38,7 +38,7 @@ func (e *RequestError) Unwrap() error { return e.cause }
 // Invalid operations return *TimersRequestError.
 func (d Database) TimersApply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (store.TimersApplied, error) {
 	var text []byte
-	caller := sqlcall.For(d.DB, tenant).ConfirmedIf(func() bool {
+	caller := sqlcall.For(d.DB, tenant).Yielding().ConfirmedIf(func() bool {
 		return bytes.Contains(text, []byte(`"absent"`)) || bytes.Contains(text, []byte(`"too_late"`))
 	})
 	err := caller.Row(ctx, "timer operations", `SELECT queen.log_timers_apply_v1($1, $2, $3)`, []any{[]byte(ops), tenant, producerSub}, &text)

@@ -118,7 +118,7 @@ func (s *Service) Wait(ctx context.Context, call *entry.Call, req Request) (r Re
 }
 
 func (s *Service) begin(ctx context.Context, tenant uuid.UUID, req Request) (*wait, error) {
-	release, err := s.Admission.Acquire(ctx, limits.ClassPop)
+	release, err := s.Admission.Acquire(ctx, limits.ClassWait)
 	if err != nil {
 		return nil, err
 	}

@@ -44,7 +44,7 @@ func (s *Service) awaitStaged(ctx context.Context, tenant uuid.UUID, req Request
 }
 
 func (s *Service) lastStaged(ctx context.Context, tenant uuid.UUID, req Request, upTo int64) (id *int64, _ error) {
-	release, err := s.Admission.Acquire(ctx, limits.ClassPop)
+	release, err := s.Admission.Acquire(ctx, limits.ClassWait)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,115 @@
+package e2e_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+// TestStuckCallersLeaveRoomForOthers keeps more callers stuck on a lock than the broker has connections.
+func TestStuckCallersLeaveRoomForOthers(t *testing.T) {
+	const (
+		callers = 30
+		tenant  = `'00000000-0000-0000-0000-000000000001'`
+		key     = `{"op":"put","ns":"n","key":"held","value":1,"ttlSeconds":600}`
+		timer   = `{"op":"schedule","queue":"stuck","timerKey":"held","txn":"t","delayMs":3600000,"payload":"e30="}`
+		delayed = `{"items":[{"queue":"%s","payload":1,"delayMs":3600000}]}`
+		group   = "/api/v1/consumer-groups/g/queues/stuck"
+		id      = "0190a000-0000-7000-8000-000000000000"
+	)
+	reindex := func(table string) string { return "REINDEX TABLE " + table }
+	create := func(queue string) string {
+		return `INSERT INTO queen.queues (tenant_id, name) VALUES (` + tenant + `, '` + queue + `')`
+	}
+	b := harness.StartOne(t, "DB_POOL_SIZE=20", "QUEEN_KV_WRITE_RATE=0", "QUEEN_KV_CELL_RATE=0")
+	if name, _ := b.Identity("/api/v1/push"); name != "" {
+		t.Skip("the locks are those of the default tenant")
+	}
+	b.PushTogether(t, "stuck", "p", 2)
+	b.Pop(t, "stuck", "consumerGroup=g&subscriptionMode=all&leaseSeconds=3600")
+	for i, c := range []struct{ name, lock, method, path, body string }{
+		{"delayed pushes", reindex("queen.log_staged_delayed"), "POST", "/api/v1/push", fmt.Sprintf(delayed, "stuck")},
+		{"waits", reindex("queen.log_staged"), "POST", group + "/wait", `{"timeout":0}`},
+		{"stream state", reindex("queen_streams.queries"), "POST", "/streams/v1/state/get", `{"query_id":"` + id + `","partition_id":"` + id + `"}`},
+		{"traces", reindex("queen.message_trace_names"), "GET", "/api/v1/traces/names", ""},
+		{"schedules", reindex("queen.log_schedules"), "GET", "/api/v1/schedules/stuck/k", ""},
+		{"seeks", `SELECT FROM queen.log_consumers WHERE consumer_group = 'g' FOR UPDATE`, "POST", group + "/seek", `{"toEnd":true}`},
+		{"a key", `SELECT queen.kv_apply_v1('[` + key + `]', ` + tenant + `)`, "POST", "/api/v1/kv", `{"operations":[` + key + `,` + strings.Replace(key, "held", "i", 1) + `]}`},
+		{"a key in transactions", `SELECT queen.kv_apply_v1('[` + key + `]', ` + tenant + `)`, "POST", "/api/v1/transaction", `{"operations":[],"kv":[` + key + `]}`},
+		{"a timer", `SELECT queen.log_timers_apply_v1('[` + timer + `]', ` + tenant + `, '')`, "POST", "/api/v1/timers", `{"operations":[` + timer + `]}`},
+		{"configuring a new queue", create("new-1"), "POST", "/api/v1/configure", `{"queue":"new-1"}`},
+		{"delayed pushes to a new queue", create("new-2"), "POST", "/api/v1/push", fmt.Sprintf(delayed, "new-2")},
+		{"pops of a new queue", create("new-3"), "GET", harness.PopPath("new-3", "consumerGroup=g"), ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			tx, err := b.DB.Pool.Begin(t.Context())
+			require.NoError(t, err)
+			var stuck sync.WaitGroup
+			var released atomic.Bool
+			defer func() {
+				released.Store(true)
+				require.NoError(t, tx.Rollback(context.WithoutCancel(t.Context())))
+				stuck.Wait()
+			}()
+			_, err = tx.Exec(t.Context(), c.lock)
+			require.NoError(t, err)
+			for range callers {
+				stuck.Go(func() {
+					for ; !released.Load(); time.Sleep(100 * time.Millisecond) {
+						_, _ = b.ForLoad().Call(t.Context(), c.method, c.path, []byte(c.body))
+					}
+				})
+			}
+			harness.Eventually(t, time.Minute, "a caller waits", func() bool { return waitingStatements(t, b) > 0 })
+
+			q := fmt.Sprint("free-", i)
+			b.Configure(t, q, `{}`)
+			b.PushTogether(t, q, "p", 2)
+			b.AckOK(t, "", b.PopPartition(t, q, "p", "batch=1").Acks("completed")...)
+			b.Commit(t, harness.Transaction{Operations: []any{harness.AckOp(b.Pop(t, q, "batch=1").Messages[0].Ack("completed"))}})
+			harness.Eventually(t, time.Minute, "another key is written", func() bool { // a stall outlasts its wait for a connection
+				return b.Put(t, "/api/v1/kv/n/free", `{"value":1,"ttlSeconds":600}`).Status == http.StatusOK
+			})
+			require.Equal(t, http.StatusOK, b.Get(t, "/health").Status)
+			require.Less(t, waitingStatements(t, b), 16)
+		})
+	}
+}
+
+// TestStartWaitsForTheDatabaseAtEveryStep cuts the connection once at each statement that loads state.
+func TestStartWaitsForTheDatabaseAtEveryStep(t *testing.T) {
+	t.Parallel()
+	db := harness.NewDatabase(t)
+	harness.Migrate(t, db)
+	mesh := harness.Mesh(t, 2)
+	shared := []string{"disk_full_v1", "encryption_state_v1", "INSERT INTO queen.system_state"}
+	cutDuring := func(start func(env []string), statements ...string) {
+		proxy := harness.NewProxy(t, db)
+		var cuts []<-chan struct{}
+		for _, sql := range statements {
+			cuts = append(cuts, proxy.DropResponse(sql))
+		}
+		start(append(proxy.Env(), "QUEEN_BOOT_DB_WAIT_MS=60000"))
+		for i, sql := range statements {
+			select {
+			case <-cuts[i]:
+			default:
+				t.Errorf("the start does not send %s", sql)
+			}
+			require.True(t, i == 0 || proxy.Count(sql) > 1, "%s is not repeated before the service is ready", sql)
+		}
+	}
+	cutDuring(func(env []string) { harness.StartOn(t, db, append(env, mesh[0]...)...) }, append(shared,
+		"(value -> 'enabled')", "suspensions_v1", "kv_quota_refresh_v1", "has_other_tenants_v1", "eph_quota_list_v1", "eph_config_page_v1", "webhooks_sync_v1")...)
+	cutDuring(func(env []string) { harness.StartSweeper(t, db, append(env, mesh[1]...)...) }, shared...)
+	cutDuring(func(env []string) { harness.StartMaintainer(t, db, env...) }, shared[0])
+}
