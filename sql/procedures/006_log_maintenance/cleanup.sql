@@ -16,7 +16,8 @@
 -- partitions of a deleted queue are left to its deletion, which finds traces and history through them.
 --
 -- A halt or a retry delay keeps it even after retention has deleted the failed message, because the
--- next push would otherwise be delivered at once. Pauses are stored by name and are not affected.
+-- next push would otherwise be delivered at once. So does a partition's rate limit until it allows a whole
+-- burst again, which is what a new cursor starts with. Pauses are stored by name and are not affected.
 CREATE OR REPLACE FUNCTION queen.log_partition_dead_v1(p_pid UUID, p_cutoff TIMESTAMPTZ)
 RETURNS BOOLEAN
 LANGUAGE sql STABLE
@@ -34,6 +35,9 @@ AS $$
            WHERE c.partition_id = p.id
              AND (c.batch_end IS NOT NULL AND COALESCE(c.lease_expires_at > now(), TRUE)
                   OR c.halted_offset IS NOT NULL OR c.retry_at > now()
+                  OR c.limited_until IS NOT NULL AND (
+                      SELECT queen.rate_allowance_v1(c.limited_until, l.partition_rate, l.partition_burst, now()) < l.partition_burst
+                      FROM queen.log_limits AS l WHERE l.queue_id = p.queue_id AND l.consumer_group = c.consumer_group)
                   OR c.lease_expires_at >= k.cutoff OR c.lease_acquired_at >= k.cutoff OR c.created_at >= k.cutoff))
     FROM queen.log_partitions AS p
     CROSS JOIN LATERAL (SELECT x.tenant_id, x.dedup_window_seconds, x.partition_idle_seconds FROM queen.queues AS x WHERE x.id = p.queue_id OFFSET 0) AS q

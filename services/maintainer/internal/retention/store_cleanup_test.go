@@ -41,6 +41,11 @@ func (b *bench) exists(pid uuid.UUID) bool {
 // This lists what does and does not keep an empty partition. The cutoff is 30 days.
 func TestCleanupKeepsPartitionsInUse(t *testing.T) { //nolint:tparallel // the cases share a database
 	t.Parallel()
+	limited := func(limit, until string) string {
+		return `WITH l AS (INSERT INTO queen.log_limits (queue_id, consumer_group, partition_rate, partition_burst)
+				SELECT p.queue_id, c.consumer_group, ` + limit + ` FROM queen.log_partitions AS p JOIN queen.log_consumers AS c ON c.partition_id = p.id WHERE p.id = $1)
+			UPDATE queen.log_consumers SET limited_until = now() + interval '` + until + `' WHERE partition_id = $1`
+	}
 	cases := map[string]struct {
 		sql  string // $1 is the partition
 		goes bool
@@ -63,6 +68,10 @@ func TestCleanupKeepsPartitionsInUse(t *testing.T) { //nolint:tparallel // the c
 		"a halt":                               {`UPDATE queen.log_consumers SET committed = 8, halted_offset = 9 WHERE partition_id = $1`, false},
 		"a retry delay":                        {`UPDATE queen.log_consumers SET retry_at = now() + interval '1 hour' WHERE partition_id = $1`, false},
 		"a retry delay that has ended":         {`UPDATE queen.log_consumers SET retry_at = now() WHERE partition_id = $1`, true},
+		"a rate limit that is used up":         {limited("1 / 3600.0, 1", "30 minutes"), false},
+		"a rate limit with part of its burst":  {limited("1 / 3600.0, 3", "-90 minutes"), false},
+		"a rate limit with its whole burst":    {limited("1 / 3600.0, 3", "-2 hours"), true},
+		"a rate limit that was removed":        {limited("NULL, NULL", "30 minutes"), true},
 		"a group that came inside the window":  {`INSERT INTO queen.log_consumers (partition_id, consumer_group, created_at) VALUES ($1, 'h', now() - interval '29 days')`, false},
 		"a group that came before it":          {`INSERT INTO queen.log_consumers (partition_id, consumer_group, created_at) VALUES ($1, 'h', now() - interval '31 days')`, true},
 		"a group that only acks automatically": {`UPDATE queen.log_consumers SET total_consumed = 10, lease_acquired_at = NULL WHERE partition_id = $1`, true},
