@@ -13,14 +13,44 @@ AS $$
     WHERE q.max_queue_size > 0
 $$;
 
--- Returns the number of pending messages of each queue, in the order of p_queues. A message is
+-- Counts the messages of a queue that are delayed or staged, up to its maxSize. It reads no row of another queue.
+CREATE OR REPLACE FUNCTION queen.queue_staged_count_v1(p_queue UUID)
+RETURNS BIGINT
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET enable_sort = off
+SET jit = off
+AS $$
+DECLARE
+    q RECORD;
+BEGIN
+    SELECT x.tenant_id, x.name::TEXT, hashtextextended(x.name, 0) AS key, x.max_queue_size INTO q FROM queen.queues AS x WHERE x.id = p_queue;
+    -- Only the indexes by queue can give these orders.
+    RETURN (SELECT count(*) FROM (
+        (SELECT FROM queen.log_staged_delayed AS d
+         WHERE d.tenant_id = q.tenant_id AND hashtextextended(d.queue, 0) BETWEEN q.key AND q.key AND d.queue = q.name
+         ORDER BY hashtextextended(d.queue, 0))
+        UNION ALL
+        SELECT FROM generate_series(0, 63) AS g (shard)
+        CROSS JOIN LATERAL (
+            SELECT FROM queen.log_staged AS s
+            WHERE s.shard = g.shard AND s.tenant_id = q.tenant_id AND hashtextextended(s.queue, 0) BETWEEN q.key AND q.key AND s.queue = q.name
+            ORDER BY hashtextextended(s.queue, 0)) AS s
+        LIMIT COALESCE(q.max_queue_size, 0)) AS r);
+END
+$$;
+
+-- Returns the number of pending, delayed and staged messages of each queue, in the order of p_queues. All are read
+-- in one snapshot, so one that a sweeper moves counts once. A message is
 -- pending until the slowest group has completed it. Beside named groups the queue mode never counts (see log_queue_starts_v2).
 CREATE OR REPLACE FUNCTION queen.queues_pending_v1(p_queues UUID[])
 RETURNS BIGINT[]
 LANGUAGE sql STABLE
 SET jit = off
 AS $$
-    SELECT array_agg(n.pending ORDER BY u.position)
+    SELECT array_agg(n.pending + queen.queue_staged_count_v1(u.id) ORDER BY u.position)
     FROM unnest(p_queues) WITH ORDINALITY AS u (id, position)
     CROSS JOIN LATERAL (
         -- Brokers call this often, and the CASE saves a join for each partition of a native queue.

@@ -7,6 +7,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 )
 
@@ -39,4 +40,34 @@ func TestBoundedQueuesAreCountedAsInTheStatistics(t *testing.T) {
 	want := b.Count(`SELECT pending_messages FROM queen.queue_figures_v1($1)`, ids["large"])
 	require.Positive(t, want)
 	require.Equal(t, []int64{want, 0, 0}, pending)
+}
+
+func TestDelayedAndStagedMessagesCountTowardsMaxSize(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.configure("q", `{"maxSize": 10}`, false)
+	const count = `SELECT (queen.queues_pending_v1(ARRAY[id]))[1] FROM queen.queues WHERE name = 'q'`
+	tables, session := []string{"log_staged", "log_staged_delayed"}, b.Session()
+	stage := func(tenant uuid.UUID, queue string, n int) {
+		b.Exec(`WITH m AS (SELECT $1::UUID AS tenant, gen_random_uuid() AS id, $2::TEXT AS queue, 'p' || i AS part FROM generate_series(1, $3::INT) AS i),
+			d AS (INSERT INTO queen.log_staged_delayed (deliver_at, tenant_id, message_id, queue, "partition", payload) SELECT now() + INTERVAL '1 day', m.*, '1' FROM m)
+			INSERT INTO queen.log_staged (shard, tenant_id, message_id, queue, "partition", payload) SELECT queen.log_staged_shard_v1(queue, part), m.*, '1' FROM m`, tenant, queue, n)
+	}
+	requireCount := func(want int64) {
+		t.Helper()
+		require.Equal(t, want, b.Count(count))
+		for table, reads := range b.ReadsOf(session, tables, count) {
+			require.Zero(t, reads.Scans, table)
+			require.LessOrEqual(t, reads.Rows, want, table)
+		}
+	}
+	requireCount(0) // this plans the call for empty tables
+	stage(store.DefaultTenant(), "other", 1000)
+	stage(uuid.New(), "q", 1000)
+	stage(store.DefaultTenant(), "q", 3)
+	requireCount(6)
+	b.Exec(`ANALYZE queen.log_staged, queen.log_staged_delayed`)
+	requireCount(6)
+	stage(store.DefaultTenant(), "q", 1000)
+	requireCount(10) // the count stops at maxSize
 }

@@ -210,7 +210,7 @@ func (g *Backlog) full(q bounded) *wire.RejectionError {
 	}
 	return &wire.RejectionError{
 		Code: CodeQueueFull, RetryAfter: max(q.interval()-age, FastInterval),
-		Detail: fmt.Sprintf("queue %q has %d pending messages and its maxSize is %d; nothing was stored", q.Name, q.pending, q.MaxSize),
+		Detail: fmt.Sprintf("queue %q has %d pending or delayed messages and its maxSize is %d; nothing was stored", q.Name, q.pending, q.MaxSize),
 	}
 }
 

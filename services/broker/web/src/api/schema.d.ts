@@ -27,8 +27,8 @@ export interface paths {
          *
          *     A queue that has reached its `maxSize` rejects the whole request, including duplicates and items for other queues. Each broker
          *     counts the queue's pending messages every 8 seconds, and every second from half the bound, so the queue can exceed it by what is pushed
-         *     in between. A count that takes over 50 ms is repeated less often, and one that is older than 15 seconds is not used. A delayed item
-         *     counts only when it is due. Timers, replays and the drain of the spool are never rejected. Nor is a transaction or a stream
+         *     in between. A count that takes over 50 ms is repeated less often, and one that is older than 15 seconds is not used. Delayed items
+         *     count from their push. Timers, `queen.send`, replays and the drain of the spool are never rejected. Nor is a transaction or a stream
          *     cycle that consumes from the full queue; any other is rejected as a whole, and keeps its lease.
          */
         post: operations["push"];
