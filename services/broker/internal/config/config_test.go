@@ -58,7 +58,7 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 		KV: config.KV{
 			KVLimits: config.KVLimits{MaxValueBytes: 65536, MaxKeyBytes: 512, MaxOps: 256, MaxKeys: 1024}, PrefixLimit: 1000,
 			QuotaConfig: limits.QuotaConfig{
-				ReadRate: 200, ReadBurst: 400, WriteRate: 100, WriteBurst: 200, BrokerRate: 2000, MaxTenants: 10000,
+				ReadRate: 10000, WriteRate: 5000, BrokerRate: 20000, MaxTenants: 10000,
 				Refresh: 30 * time.Second, Horizon: 90 * 24 * time.Hour,
 			},
 		},

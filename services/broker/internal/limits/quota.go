@@ -1,6 +1,7 @@
 package limits
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -43,6 +44,7 @@ type snapshot struct {
 // NewQuotas returns Quotas that apply only the configured rates until the quotas are read, or reject
 // every call if grants are required.
 func NewQuotas(cfg QuotaConfig, db QuotaStore, meter metric.Meter, log *slog.Logger) *Quotas {
+	cfg.ReadBurst, cfg.WriteBurst = cmp.Or(cfg.ReadBurst, 2*cfg.ReadRate), cmp.Or(cfg.WriteBurst, 2*cfg.WriteRate)
 	k := &Quotas{cfg: cfg, store: db, log: log, broker: limiter(cfg.BrokerRate, cfg.BrokerRate), switches: NewFlags(db, log, switchFlags()...)}
 	k.tenants, _ = lru.New[uuid.UUID, *tenant](cfg.MaxTenants) // it fails only for a size below 1
 	k.metrics = newQuotaMetrics(meter, k)
@@ -215,13 +217,14 @@ type QuotaConfig struct {
 	ExemptDefault bool
 
 	// The rates are operations per second and tenant, and the bursts are how many may arrive at
-	// once. A rate of 0 means no limit.
-	ReadRate   int `envconfig:"QUEEN_KV_READ_RATE" default:"200" between:"0,10_000_000"`
-	ReadBurst  int `envconfig:"QUEEN_KV_READ_BURST" default:"400" between:"1,10_000_000"`
-	WriteRate  int `envconfig:"QUEEN_KV_WRITE_RATE" default:"100" between:"0,10_000_000"`
-	WriteBurst int `envconfig:"QUEEN_KV_WRITE_BURST" default:"200" between:"1,10_000_000"`
+	// once. A rate of 0 means no limit, and a burst of 0 twice the rate. The defaults stop only a flood:
+	// pushes and pops are protected by the separate, small pool of keys and timers.
+	ReadRate   int `envconfig:"QUEEN_KV_READ_RATE" default:"10000" between:"0,10_000_000"`
+	ReadBurst  int `envconfig:"QUEEN_KV_READ_BURST" default:"0" between:"0,10_000_000"`
+	WriteRate  int `envconfig:"QUEEN_KV_WRITE_RATE" default:"5000" between:"0,10_000_000"`
+	WriteBurst int `envconfig:"QUEEN_KV_WRITE_BURST" default:"0" between:"0,10_000_000"`
 	// BrokerRate bounds the operations of all tenants together; 0 sets no bound.
-	BrokerRate int `envconfig:"QUEEN_KV_CELL_RATE" default:"2000" between:"0,10_000_000"`
+	BrokerRate int `envconfig:"QUEEN_KV_CELL_RATE" default:"20000" between:"0,10_000_000"`
 	// MaxTenants is how many tenants are remembered.
 	MaxTenants int `envconfig:"QUEEN_KV_MAX_TENANTS" default:"10000" between:"1,1_000_000"`
 

@@ -170,6 +170,23 @@ func TestZeroRateSetsNoBound(t *testing.T) {
 	})
 }
 
+func TestDefaultRatesStopOnlyAFlood(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := brokertest.Defaults(limits.QuotaConfig{})
+		k, _ := run(t, limits.QuotaConfig{ReadRate: d.ReadRate, WriteRate: d.WriteRate, BrokerRate: d.BrokerRate})
+		flooding, admitted := uuid.New(), 0
+		for range 20_000 {
+			if _, err := k.Timers(flooding, limits.TimersDemand{Schedules: 1}); err == nil {
+				admitted++
+			}
+		}
+		require.Equal(t, 10_000, admitted)
+		_, err := k.KV(uuid.New(), limits.KVDemand{Reads: 1000, Writes: 1000})
+		require.NoError(t, err, "another tenant")
+	})
+}
+
 func TestBrokerRateLimitsAllTenantsTogether(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

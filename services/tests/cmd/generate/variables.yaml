@@ -159,7 +159,7 @@ docs/reference/variables.md:
       readBy: [broker]
       text: "A rate of 0 means no limit, and a request over a rate gets 429. A [quota](../cells.md#grants-and-quotas) replaces the rates for one tenant."
       variables:
-        QUEEN_KV_READ_RATE, QUEEN_KV_READ_BURST: Key reads per second of one tenant at one broker, and the allowed burst.
+        QUEEN_KV_READ_RATE, QUEEN_KV_READ_BURST: Key reads per second, tenant and broker, and the burst (0 is twice that).
         QUEEN_KV_WRITE_RATE, QUEEN_KV_WRITE_BURST: The same for key writes and scheduled timers together.
         QUEEN_KV_CELL_RATE: Key operations per second of all tenants together at one broker.
         QUEEN_KV_POOL_SIZE: Additional connections for keys and timers.

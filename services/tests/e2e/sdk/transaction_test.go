@@ -57,7 +57,7 @@ func TestCommitAppliesAllOrNothing(t *testing.T) {
 
 func TestKeysAreReadInBatchesAndListedOverPages(t *testing.T) {
 	t.Parallel()
-	c, ns, ctx := connect(t, harness.StartOne(t, "QUEEN_KV_WRITE_BURST=2000", "QUEEN_KV_REQUIRE_GRANT=false")), "pages", t.Context()
+	c, ns, ctx := connect(t, harness.StartOne(t, "QUEEN_KV_REQUIRE_GRANT=false")), "pages", t.Context()
 	const batches, size = 5, 201
 	for batch := range batches {
 		var puts []client.KeyOp
