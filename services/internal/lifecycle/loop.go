@@ -75,3 +75,10 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return true
 	}
 }
+
+// UntilTick returns the time until the clock next shows a multiple of every. Frequent loops that sleep for it
+// wake an idle process together, instead of each on its own.
+func UntilTick(every time.Duration) time.Duration {
+	now := time.Now()
+	return now.Truncate(every).Add(every).Sub(now)
+}

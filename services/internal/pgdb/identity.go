@@ -62,9 +62,27 @@ func (s *serverState) replacedBy(other *serverState) bool {
 	return s.cluster == other.cluster && s.timeline < other.timeline && !s.inOtherCell(other)
 }
 
-// readState asks the server behind conn. It needs no privilege and no session setting.
-func (t *tracker) readState(ctx context.Context, conn *pgconn.PgConn) (*serverState, error) {
-	rows, err := t.readParts(ctx, conn)
+// readState asks the server behind conn. It needs no privilege and no session setting. A server whose identity is
+// the known one is not asked for its timeline again.
+func (t *tracker) readState(ctx context.Context, conn *pgconn.PgConn) (s *serverState, err error) {
+	known := t.current()
+	if known != nil {
+		if s, err = t.readStateUpTo(ctx, conn, partTimeline); err != nil {
+			return nil, err
+		}
+		s.cluster, s.timeline = known.cluster, known.timeline
+	}
+	if known == nil || known.identity != s.identity {
+		if s, err = t.readStateUpTo(ctx, conn, stateParts); err != nil {
+			return nil, err
+		}
+	}
+	return s, t.readCell(ctx, conn, s)
+}
+
+// readStateUpTo reads the parts before end.
+func (t *tracker) readStateUpTo(ctx context.Context, conn *pgconn.PgConn, end int) (*serverState, error) {
+	rows, err := t.readParts(ctx, conn, end)
 	if err != nil {
 		return nil, fmt.Errorf("identify the server: %w", err)
 	}
@@ -87,15 +105,15 @@ func (t *tracker) readState(ctx context.Context, conn *pgconn.PgConn) (*serverSt
 		}
 		s.cluster = string(row[0])
 	}
-	return s, t.readCell(ctx, conn, s)
+	return s, nil
 }
 
-// readParts returns the row of each part, or nil if it has none. It does not ask again for a part that
+// readParts returns the row of each part before end, or nil if it has none. It does not ask again for a part that
 // the server withholds.
-func (t *tracker) readParts(ctx context.Context, conn *pgconn.PgConn) (rows [stateParts][][]byte, err error) {
+func (t *tracker) readParts(ctx context.Context, conn *pgconn.PgConn, end int) (rows [stateParts][][]byte, err error) {
 	var asked []int
 	var script strings.Builder
-	for part, query := range stateQueries {
+	for part, query := range stateQueries[:end] {
 		if !t.withheld[part].Load() {
 			asked = append(asked, part)
 			script.WriteString(query)
@@ -110,7 +128,7 @@ func (t *tracker) readParts(ctx context.Context, conn *pgconn.PgConn) (rows [sta
 			}
 		case part != partIdentity && unsupported(err):
 			t.withheld[part].Store(true)
-			return t.readParts(ctx, conn)
+			return t.readParts(ctx, conn, end)
 		default:
 			return rows, err
 		}

@@ -24,7 +24,8 @@ $$;
 
 -- Returns the shards that have rows, and the milliseconds until the next delayed row and the next
 -- schedule are due. Those are negative if overdue, and NULL if there is none. It costs one index probe
--- per shard. The scan runs backwards, because deleted rows gather at the front.
+-- per shard up to the last that has rows, and so only one while nothing is staged. The scan runs backwards, because
+-- deleted rows gather at the front.
 --
 -- It also advances the starts of all scans.
 CREATE OR REPLACE FUNCTION queen.log_staged_probe_v1(OUT r_shards SMALLINT[], OUT r_delayed_ms BIGINT, OUT r_schedule_ms BIGINT)
@@ -42,7 +43,7 @@ BEGIN
     PERFORM queen.scan_advance_v1();
     r_shards := ARRAY(
         SELECT g.shard
-        FROM generate_series(0, 63) AS g (shard)
+        FROM generate_series(0, (SELECT s.shard FROM queen.log_staged AS s ORDER BY s.shard DESC, s.id DESC LIMIT 1)) AS g (shard)
         CROSS JOIN LATERAL (SELECT FROM queen.log_staged_scan_v1(g.shard) AS s ORDER BY s.id DESC LIMIT 1) AS s
         ORDER BY g.shard);
     v_next := (

@@ -61,6 +61,7 @@ func (c *Core) buildLimits() {
 	c.Modes = limits.NewModes(limits.ModesDeps{Store: c.Store, Meter: c.Meter("modes"), Logger: c.Logger, PopsHeld: func() { c.Pops.WakeAll() }})
 	// Quotas and switches use the main pool, so they stay current while the pool for keys is full.
 	c.Quotas = limits.NewQuotas(c.Config.KV.QuotaConfig, limits.NewQuotaStore(c.DB.DB), c.Meter("quota"), c.Logger)
+	c.Modes.Lead(c.Quotas.Flags())
 	c.Backlog = queues.NewBacklog(queues.Database{DB: c.DB.DB}, c.Meter("backlog"), c.Logger)
 	c.Admission = limits.NewAdmission(c.Config.Admission, c.Meter("admission"))
 }

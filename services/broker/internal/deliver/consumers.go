@@ -13,9 +13,9 @@ import (
 const (
 	// ConsumersFlushInterval is how often Flush should be called, and so how soon a new consumer is visible.
 	ConsumersFlushInterval = time.Second
-	// rewriteEvery is how often groups that keep polling are written. It must be well below the time for
-	// which consumer_last_poll_v1 counts a group as polling.
-	rewriteEvery = 5 * time.Second
+	// rewriteEvery is how often groups that keep polling are written. It must leave time for a slow write
+	// within the 15 seconds for which consumer_last_poll_v1 counts a group as polling.
+	rewriteEvery = 10 * time.Second
 	// targetsMax bounds the memory. Further targets are not recorded until others have stopped polling.
 	targetsMax = 20_000
 	// writeRows keeps each statement short.
@@ -41,7 +41,7 @@ type Consumers struct {
 type Activity struct {
 	open    int       // pops that are running or waiting
 	ended   time.Time // when the last one ended
-	written time.Time // the database has the activity before this time
+	written time.Time // the time of the last poll that the database has
 }
 
 // NewConsumers returns Consumers that are written to s.
@@ -95,14 +95,15 @@ func (t *Consumers) Flush(ctx context.Context) error {
 		}
 		t.mu.Lock()
 		for _, p := range polls {
-			t.targets[p.PollTarget].written = now
+			t.targets[p.PollTarget].written = now.Add(-p.Age)
 		}
 		t.mu.Unlock()
 	}
 	return nil
 }
 
-// due returns the new targets and, every rewriteEvery, also the others that have polled. It then forgets the idle ones.
+// due returns the targets that have polled and whose stored time is missing or older than rewriteEvery. At that interval it returns
+// all that have polled, so that they share a statement, and forgets the idle ones.
 func (t *Consumers) due(now time.Time) (polls []store.Poll) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -112,13 +113,13 @@ func (t *Consumers) due(now time.Time) (polls []store.Poll) {
 	}
 	for target, a := range t.targets {
 		switch {
-		case !all && !a.written.IsZero():
+		case !all && now.Sub(a.written) < rewriteEvery:
 		case a.open > 0:
 			polls = append(polls, store.Poll{PollTarget: target})
-		case a.ended.Before(a.written):
-			delete(t.targets, target)
-		default:
+		case a.ended.After(a.written):
 			polls = append(polls, store.Poll{PollTarget: target, Age: max(now.Sub(a.ended), 0)})
+		default:
+			delete(t.targets, target)
 		}
 	}
 	return polls

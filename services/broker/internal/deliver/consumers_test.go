@@ -44,6 +44,7 @@ func TestWritesDependOnTimeAndNotOnPops(t *testing.T) {
 		require.Empty(t, r.flushAfter(t, tracker, ConsumersFlushInterval))
 		require.Equal(t, []store.Poll{{PollTarget: target}}, r.flushAfter(t, tracker, rewriteEvery))
 
+		time.Sleep(time.Second)
 		tracker.End(waiting)
 		r.err = io.EOF
 		r.flushAfter(t, tracker, rewriteEvery)
@@ -51,6 +52,27 @@ func TestWritesDependOnTimeAndNotOnPops(t *testing.T) {
 		require.Equal(t, []store.Poll{{PollTarget: target, Age: 2 * rewriteEvery}}, r.flushAfter(t, tracker, rewriteEvery))
 		require.Empty(t, r.flushAfter(t, tracker, rewriteEvery))
 	})
+}
+
+func TestAGroupThatPollsRarelyNeverLooksAbsent(t *testing.T) {
+	t.Parallel()
+	for every := 1; every < 15; every++ {
+		synctest.Test(t, func(t *testing.T) {
+			r, writes := new(recorder), 0
+			tracker := NewConsumers(r)
+			var stored time.Time
+			for second := range 300 {
+				if second%every == 0 {
+					tracker.End(tracker.Begin(store.PollTarget{Group: "g"}))
+				}
+				for _, p := range r.flushAfter(t, tracker, ConsumersFlushInterval) {
+					stored, writes = time.Now().Add(-p.Age), writes+1
+				}
+				require.Less(t, time.Since(stored), 15*time.Second, every)
+			}
+			require.LessOrEqual(t, writes, 60, every)
+		})
+	}
 }
 
 func TestTargetsAreLimited(t *testing.T) {

@@ -7374,7 +7374,7 @@ components:
       required: [name, lastPollAt, partitions, longRunning, longestPartition, runningSince]
       properties:
         name: {type: [string, "null"]}
-        lastPollAt: {type: [string, "null"], format: date-time, description: 'Up to 5 seconds behind. null if it is not polling, as when all its handlers are busy.'}
+        lastPollAt: {type: [string, "null"], format: date-time, description: 'Up to 10 seconds behind. null if it is not polling, as when all its handlers are busy.'}
         partitions: {type: integer, minimum: 0, description: How many it has leased.}
         longRunning: {type: integer, minimum: 0, description: 'In how many of them it has acknowledged nothing for longer than the lease time, or for 5 minutes.'}
         longestPartition: {type: [string, "null"], description: The one in which it has acknowledged nothing for longest.}

@@ -101,6 +101,8 @@ type Flags struct {
 	flipped func(was, is FlagBits)
 	poll    *wakeup.Poll
 	inForce atomic.Uint32
+	// followers are read together with these flags.
+	followers []*Flags
 
 	mu      sync.Mutex // protects changes and serializes writes of inForce
 	changes int        // counts the changes of inForce, so that Read can discard a result that one overtook
@@ -134,21 +136,31 @@ func (s *Flags) with(b FlagBits, flags map[store.Flag]bool) FlagBits {
 // InForce returns the flags that are in effect in this process.
 func (s *Flags) InForce() FlagBits { return FlagBits(s.inForce.Load()) }
 
+// Lead has Read and Run serve other too, in the same statement. Call it before either is in use.
+func (s *Flags) Lead(other *Flags) {
+	s.followers, s.keys, other.poll = append(s.followers, other), append(s.keys, other.keys...), s.poll
+}
+
 // Read loads the stored flags and applies them. On an error the flags keep their values.
 func (s *Flags) Read(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, flagsTimeout)
 	defer cancel()
-	s.mu.Lock()
-	before := s.changes
-	s.mu.Unlock()
+	before := map[*Flags]int{}
+	for _, f := range append([]*Flags{s}, s.followers...) {
+		f.mu.Lock()
+		before[f] = f.changes
+		f.mu.Unlock()
+	}
 	read, err := s.store.Flags(ctx, s.keys...)
 	if err != nil {
 		return err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.changes == before {
-		s.apply(ctx, s.with(s.defaults, read))
+	for f, changes := range before {
+		f.mu.Lock()
+		if f.changes == changes {
+			f.apply(ctx, f.with(f.defaults, read))
+		}
+		f.mu.Unlock()
 	}
 	return nil
 }

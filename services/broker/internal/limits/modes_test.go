@@ -97,6 +97,18 @@ func runModes(t *testing.T) *modesBundle {
 	return b
 }
 
+func TestOneStatementReadsTheFlagsOfFollowersToo(t *testing.T) {
+	t.Parallel()
+	b, reads := setupModes(t), 0
+	other := limits.NewFlags(b.db, logtest.New(t), limits.Flag{Key: store.FlagKV, Name: "kv", Default: true})
+	b.Lead(other)
+	b.db.during = func() { reads++ }
+	b.db.record(store.FlagKV, false)
+	b.db.record(store.FlagPopMaintenance, true)
+	require.NoError(t, b.Read(t.Context()))
+	require.Equal(t, []any{1, true, false}, []any{reads, b.PopMaintenance(), other.InForce().On(0)})
+}
+
 func TestMaintenanceIsOffByDefault(t *testing.T) {
 	t.Parallel()
 	b := setupModes(t)

@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 	lru "github.com/hashicorp/golang-lru/v2"
 	"go.opentelemetry.io/otel/metric"
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
 	"github.com/queenmq/queen/services/internal/logging"
@@ -56,20 +55,12 @@ func (k *Quotas) Start(ctx context.Context) error {
 	return errors.Join(k.switches.Read(ctx), k.readQuotas(ctx))
 }
 
-// Run polls the switches and the quotas until ctx ends.
-func (k *Quotas) Run(ctx context.Context) error {
-	var both errgroup.Group
-	both.Go(func() error { return k.switches.Run(ctx) })
-	both.Go(func() error {
-		k.watchQuotas(ctx)
-		return nil
-	})
-	return both.Wait()
-}
+// Flags returns the switches, which the caller must have polled.
+func (k *Quotas) Flags() *Flags { return k.switches }
 
-// watchQuotas checks every second whether the quotas are due to be read, because a tenant can
+// Run checks every second, until ctx ends, whether the quotas are due to be read, because a tenant can
 // approach a limit at any time.
-func (k *Quotas) watchQuotas(ctx context.Context) {
+func (k *Quotas) Run(ctx context.Context) error {
 	every := time.NewTicker(hotFloor)
 	defer every.Stop()
 	var outage outage
@@ -81,7 +72,7 @@ func (k *Quotas) watchQuotas(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
-			return
+			return nil
 		case <-every.C:
 		}
 	}
@@ -274,5 +265,5 @@ func (k *Quotas) SetSwitches(ctx context.Context, c store.KVSwitchChange) (store
 	return k.switches.Change(ctx, c.Flags())
 }
 
-// Kick makes Run read the switches now. It does not block.
+// Kick has the switches read now. It does not block.
 func (k *Quotas) Kick() { k.switches.Kick() }

@@ -89,11 +89,12 @@ func run(t *testing.T, cfg limits.QuotaConfig, quotas ...limits.KVQuota) (*limit
 	f := &fakeStore{switches: store.KVSwitches{KV: true, TimersSchedule: true, TimersFire: true}, quotas: quotas}
 	k := brokertest.Quotas(cfg, f, logtest.New(t))
 	ctx, stop := context.WithCancel(t.Context())
-	done := make(chan error, 1)
+	done := make(chan error, 2)
 	go func() { done <- k.Run(ctx) }()
+	go func() { done <- k.Flags().Run(ctx) }()
 	t.Cleanup(func() {
 		stop()
-		require.NoError(t, <-done)
+		require.NoError(t, errors.Join(<-done, <-done))
 	})
 	synctest.Wait()
 	return k, f

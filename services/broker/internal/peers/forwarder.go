@@ -158,7 +158,7 @@ func (f *Forwarder) Peers() int { return int(f.linked.Load()) }
 func (f *Forwarder) Run(ctx context.Context) error {
 	var linked sync.WaitGroup
 	defer linked.Wait()
-	for running := true; running; running = lifecycle.Sleep(ctx, tick) {
+	for running := true; running; running = lifecycle.Sleep(ctx, lifecycle.UntilTick(tick)) {
 		f.mu.Lock()
 		for _, m := range f.deps.Cluster.Peers() {
 			if _, known := f.routes[m]; !known {

@@ -106,7 +106,7 @@ func (s *Server) runningFor(age time.Duration) bool {
 // Run closes the links when the database does not respond, because the peers may still reach it. When
 // ctx ends, it lets the running calls finish.
 func (s *Server) Run(ctx context.Context) error {
-	for lifecycle.Sleep(ctx, tick) {
+	for lifecycle.Sleep(ctx, lifecycle.UntilTick(tick)) {
 		if !s.runningFor(slowCall) {
 			continue
 		}

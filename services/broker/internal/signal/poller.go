@@ -30,7 +30,7 @@ type Poll struct {
 	Name string
 	// Run asks it for all who wait. After an error, the next run asks again.
 	Run func(ctx context.Context) error
-	// Every is the time from the start of one run to that of the next. With 0, only Kicks start one.
+	// Every is the interval of the ticks that start a run (lifecycle.UntilTick). With 0, only Kicks start one.
 	Every time.Duration
 	// Kicks asks for a run. It may be nil.
 	Kicks <-chan struct{}
@@ -51,7 +51,7 @@ func RunPolls(ctx context.Context, log *slog.Logger, polls ...Poll) error {
 }
 
 func (p *Poll) loop(ctx context.Context, log *slog.Logger) {
-	due := time.NewTimer(p.Every)
+	due := time.NewTimer(lifecycle.UntilTick(p.Every))
 	defer due.Stop()
 	failures := rate.Sometimes{Interval: warnEvery}
 	for ctx.Err() == nil {
@@ -65,7 +65,7 @@ func (p *Poll) loop(ctx context.Context, log *slog.Logger) {
 		case <-p.Kicks:
 		}
 		began := time.Now()
-		due.Reset(p.Every)
+		due.Reset(lifecycle.UntilTick(p.Every))
 		if err := p.Run(ctx); err != nil && ctx.Err() == nil {
 			failures.Do(func() {
 				log.WarnContext(ctx, "a poll for waiting requests failed and will be repeated", slog.String(logging.KeyComponent, p.Name), logging.Err(err))

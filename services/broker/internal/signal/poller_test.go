@@ -97,6 +97,6 @@ func TestTheQuickPollStandsInForASweepersHints(t *testing.T) {
 		runFor(t, once, c.Polls()...)
 		runFor(t, once, c.Polls()...)
 		require.Len(t, db.questions, 3)
-		require.Equal(t, 2*once+quickMargin, db.questions[2].Window, "it reads back to the last poll that succeeded")
+		require.Equal(t, 2*quickEvery+quickMargin, db.questions[2].Window, "it reads back to the last poll that succeeded")
 	})
 }

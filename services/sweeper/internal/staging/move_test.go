@@ -202,6 +202,16 @@ func TestTheLargestPayloadsAreMovedOneAtATime(t *testing.T) {
 	require.Len(t, f.payloads("q", "Default"), 2*size+1)
 }
 
+func TestProbeOfAnEmptyTableSearchesItOnce(t *testing.T) {
+	f := setup(t)
+	f.exec(`BEGIN`)
+	defer f.exec(`COMMIT`)
+	const scans = `SELECT seq_scan + idx_scan FROM pg_stat_xact_user_tables WHERE relname = 'log_staged'`
+	before := value[int](f, scans)
+	f.exec(`SELECT queen.log_staged_probe_v1()`)
+	require.Equal(t, 1, value[int](f, scans)-before)
+}
+
 // The plans are made on empty tables, with and without statistics. Later they must still read only
 // the rows that they need.
 func TestPlansDoNotScanTheTables(t *testing.T) {

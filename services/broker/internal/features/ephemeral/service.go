@@ -51,6 +51,7 @@ type Service struct {
 func newService(c *core.Core) *Service {
 	cfg, others := c.Config.Ephemeral, newOutsiders(sqlcall.ForAll(c.DB.DB), c.Mesh.Pool())
 	s := &Service{Core: c, cfg: cfg, gate: newGate(cfg, c.DB.DB, others, c.Logger), declaring: semaphore.NewWeighted(1)}
+	c.Modes.Lead(s.gate.switches)
 	s.deletions.watches = map[memqueue.Key]*deletionWatch{}
 	s.serving, s.stop = context.WithCancel(context.Background())
 	s.queues = memqueue.New(memqueue.Config{
@@ -96,7 +97,6 @@ func (s *Service) run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	loops.Go(func() { s.queues.Run(ctx) })
-	loops.Go(func() { _ = s.gate.switches.Run(ctx) })
 	for _, loop := range []lifecycle.Loop{
 		{Name: "broker announcement", Interval: announceEvery, RunOnce: s.gate.outsiders.announce, Log: s.Logger},
 		{Name: "ephemeral grants", Interval: grantsInterval, RunOnce: s.gate.readGrants, Log: s.Logger},

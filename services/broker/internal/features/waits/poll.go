@@ -35,13 +35,8 @@ func (s *Service) Poll() signal.Poll {
 			}
 			s.Forwarder.NeedHints()
 			now := time.Now()
-			quick, slow := now.Sub(quickAt) >= quickEvery*9/10, now.Sub(slowAt) >= slowEvery
-			if quick {
-				quickAt = now
-			}
-			if slow {
-				slowAt = now
-			}
+			quick, slow := !now.Truncate(quickEvery).Equal(quickAt), !now.Truncate(slowEvery).Equal(slowAt)
+			quickAt, slowAt = now.Truncate(quickEvery), now.Truncate(slowEvery)
 			return s.check(ctx, func(w *wait) bool { return slow || quick && now.Sub(w.began) < quickFor })
 		},
 	}

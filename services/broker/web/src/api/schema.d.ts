@@ -4964,7 +4964,7 @@ export interface components {
             name: string | null;
             /**
              * Format: date-time
-             * @description Up to 5 seconds behind. null if it is not polling, as when all its handlers are busy.
+             * @description Up to 10 seconds behind. null if it is not polling, as when all its handlers are busy.
              */
             lastPollAt: string | null;
             /** @description How many it has leased. */
