@@ -70,6 +70,8 @@ CREATE TABLE IF NOT EXISTS queen.log_segments (
     only_group          TEXT,
     -- With only_group, the last offset of the previous such segment, or NULL.
     previous_replay_end BIGINT,
+    -- With only_group, the span of replays that ends here, or NULL if that is this one alone (001_log_schema/replays.sql).
+    replay_span         JSONB,
     PRIMARY KEY (partition_id, base_offset)
 ) WITH (
     autovacuum_vacuum_scale_factor = 0.1,

@@ -101,7 +101,7 @@ AS $$
 BEGIN
     RETURN ((
         SELECT s.end_offset FROM queen.log_segments AS s
-        WHERE s.partition_id = p_pid AND s.only_group IS NULL
+        WHERE s.partition_id = p_pid AND s.only_group IS NULL AND s.base_offset <= (SELECT queen.log_before_replays_v1(p_pid))
           AND (p_delay > 0 AND queen.log_delay_start_v1(s.created_at, s.clock_at, p_delay) > p_now - make_interval(secs => p_delay)) IS NOT TRUE
         ORDER BY s.base_offset DESC LIMIT 1) > COALESCE(p_committed, -1)) IS TRUE;
 END

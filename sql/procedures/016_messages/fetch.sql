@@ -28,9 +28,7 @@ AS $$
                 WHEN queen.log_next_delay_start_v1(p.id, n.next, q.delayed_processing) > q.visible THEN 'empty'
                 ELSE 'ready' END,
            w.low,
-           CASE WHEN p.replay_end = p.last_offset AND NOT p_replays THEN greatest(w.low, least(u.off, w.high), (
-                    SELECT s.end_offset + 1 FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.only_group IS NULL
-                    ORDER BY s.base_offset DESC LIMIT 1))
+           CASE WHEN p.replay_end = p.last_offset AND NOT p_replays THEN greatest(w.low, least(u.off, w.high), queen.log_before_replays_v1(p.id) + 1)
                 ELSE w.high END,
            p.id, COALESCE(q.visible, 'infinity'), n.next
     FROM unnest(p_tenants, p_queues, p_partitions, p_offsets) WITH ORDINALITY AS u (tenant, queue, name, off, ord)

@@ -58,6 +58,7 @@ DECLARE
     v_processing INT8MULTIRANGE;
     v_done       BIGINT;
     v_leased     BOOLEAN;
+    v_ranges     BIGINT;
 BEGIN
     SELECT range_agg(int8range(o.r_first, o.r_last + 1)), range_agg(int8range(o.r_first, o.r_last + 1)) FILTER (WHERE o.r_in_flight > 0)
     INTO v_unfinished, v_processing
@@ -67,7 +68,7 @@ BEGIN
         RETURN QUERY SELECT p_low, p_high;
         RETURN;
     ELSIF v_unfinished IS NULL THEN
-        SELECT c.r_done, c.r_leased, '{}' INTO v_done, v_leased, v_unfinished FROM queen.log_consumption_v1(ARRAY[p_pid]) AS c;
+        SELECT c.r_done, c.r_leased, '{}', p_limit + 1 INTO v_done, v_leased, v_unfinished, v_ranges FROM queen.log_consumption_v1(ARRAY[p_pid]) AS c;
     ELSE
         SELECT COALESCE(min(r.r_committed) FILTER (WHERE r.r_group <> '__sqs__' AND (r.r_group <> '__QUEUE_MODE__'
                    OR queen.log_queue_mode_counts_v1((SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = p_pid)))), p_high), bool_or(r.r_leased_until > now())
@@ -75,7 +76,10 @@ BEGIN
         FROM queen.log_readers_of_v1(ARRAY[p_pid]) AS r;
     END IF;
     v_unfinished := v_unfinished + int8multirange(int8range(v_done + 1, NULL));
-    v_unfinished := v_unfinished - (queen.log_not_pending_v1(p_pid, NULL, lower(v_unfinished))).r_offsets;
+    -- Without open SQS messages, the status changes at each end of a range of replays, so only the last ones matter.
+    v_unfinished := v_unfinished - (
+        SELECT COALESCE(range_agg(int8range(r.r_first, r.r_last + 1)), '{}')
+        FROM queen.log_not_pending_ranges_v1(p_pid, NULL, greatest(lower(v_unfinished), p_low), p_high, TRUE, v_ranges) AS r);
     v_processing := CASE WHEN v_leased THEN v_unfinished ELSE COALESCE(v_processing, '{}') END;
     RETURN QUERY
     SELECT lower(u.span), upper(u.span) - 1

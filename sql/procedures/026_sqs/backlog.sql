@@ -78,7 +78,7 @@ BEGIN
     CROSS JOIN LATERAL (SELECT greatest(least(o.r_last, v_done) - o.r_first + 1, 0)) AS n (below)
     WHERE o.r_pid = p_pid AND o.r_last <= v_end;
     IF v_replay_end > v_done THEN
-        r_pending := r_pending - (queen.log_not_pending_v1(p_pid, CASE WHEN p_groups IS NULL THEN '__sqs__' END, v_done + 1)).r_count;
+        r_pending := r_pending - queen.log_count_not_pending_v1(p_pid, CASE WHEN p_groups IS NULL THEN '__sqs__' END, v_done + 1);
     END IF;
     IF r_pending IS NOT NULL THEN
         RETURN NEXT;

@@ -218,7 +218,7 @@ BEGIN
         CONTINUE WHEN p.first > p.last_offset;
         FOR v_span IN
             SELECT unnest(int8multirange(int8range(p.first, p.last_offset + 1)) - COALESCE(range_agg(int8range(r.r_first, r.r_last + 1)), '{}'))
-            FROM queen.log_group_replays_v1(p.id, p.first) AS r WHERE r.r_group <> '__sqs__'
+            FROM queen.log_not_pending_ranges_v1(p.id, '__sqs__', p.first, NULL, TRUE) AS r
         LOOP
             INSERT INTO queen.sqs_messages (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at, grouped)
             VALUES (p.queue_id, p.id, lower(v_span), upper(v_span) - 1, v_now, v_now, v_now,

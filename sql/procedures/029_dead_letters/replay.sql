@@ -83,6 +83,7 @@ BEGIN
     DELETE FROM queen.log_segments AS x WHERE x.partition_id = p_pid AND x.base_offset = p.last_offset - p_count + 1 RETURNING x.* INTO STRICT s;
     s.only_group := p_group;
     s.previous_replay_end := p.replay_end;
+    s.replay_span := queen.log_replay_span_v1(p_pid, p.replay_end, p_group, p_count);
     INSERT INTO queen.log_segments SELECT s.*;
     UPDATE queen.log_partitions AS x SET replay_end = x.last_offset WHERE x.id = p_pid;
     DELETE FROM queen.sqs_messages AS x WHERE x.partition_id = p_pid AND x.last_offset = p.last_offset AND p_group <> '__sqs__' RETURNING x.* INTO m;
