@@ -104,6 +104,43 @@ func TestAWaitForAQueueIsForWhatItHeldAtTheStart(t *testing.T) {
 	require.Equal(t, "paused", o.stateOf(wholeQueue))
 }
 
+// The changes are made in SQL, so that nothing announces them, and there are too many partitions to ask about in turns.
+func TestAWaitForALargeQueueMissesNothingBeforeItsTimeout(t *testing.T) {
+	b := harness.StartOne(t)
+	o := operator{t, b, "q", "g"}
+	b.PushEach(t, o.queue, "p", 1)
+	b.DB.Exec(t, `INSERT INTO queen.log_partitions (queue_id, name, last_offset) SELECT q.id, n, 0 FROM queen.queues AS q, generate_series(1, 5000) AS n`)
+	b.DB.Exec(t, `INSERT INTO queen.log_consumers (partition_id, consumer_group) SELECT id, 'g' FROM queen.log_partitions`)
+	for _, c := range []struct{ state, change, undo string }{
+		{"halted", `UPDATE queen.log_consumers SET halted_offset = 0 WHERE partition_id = (SELECT id FROM queen.log_partitions WHERE name = '777')`,
+			`UPDATE queen.log_consumers SET halted_offset = NULL WHERE halted_offset = 0`},
+		{"paused", `WITH q AS (UPDATE queen.queues SET has_pauses = TRUE RETURNING id)
+			INSERT INTO queen.log_pauses (queue_id, consumer_group, partition_name) SELECT id, 'g', '777' FROM q`, `DELETE FROM queen.log_pauses`},
+		{"completed", `UPDATE queen.log_consumers SET committed = 0`, `SELECT`},
+	} {
+		state := o.beginWait(b, wholeQueue)
+		b.DB.Exec(t, c.change)
+		require.Equal(t, c.state, state())
+		b.DB.Exec(t, c.undo)
+	}
+}
+
+func TestAWaitLooksOnceMoreBeforeItReportsATimeout(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t)
+	o := operator{t, b, "q", "g"}
+	b.PushEach(t, o.queue, "p", 1)
+	o.next()
+	// The first statement of the wait completes the message, which its own snapshot does not show, and outlasts the timeout.
+	b.DB.Exec(t, `ALTER FUNCTION queen.log_wait_begin_v2 RENAME TO begin_wait;
+		CREATE FUNCTION queen.log_wait_begin_v2(UUID, TEXT, TEXT, TEXT, UUID, BIGINT, INTEGER, TIMESTAMPTZ, TIMESTAMPTZ,
+			OUT TEXT, OUT UUID[], OUT BIGINT[], OUT BIGINT[], OUT TIMESTAMPTZ, OUT TIMESTAMPTZ) LANGUAGE sql SECURITY DEFINER AS $$
+			WITH w AS MATERIALIZED (SELECT * FROM queen.begin_wait($1, $2, $3, $4, $5, $6, $7, $8, $9)),
+			     c AS (UPDATE queen.log_consumers SET committed = 0 FROM w)
+			SELECT w.* FROM w, pg_sleep(0.01) $$`)
+	require.Equal(t, "completed", o.do("", "wait", `{"timeout":1}`)["state"])
+}
+
 func TestAResumedWaitIsForWhatTheFirstRequestFound(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ status, want string }{"completed": {"completed", "completed"}, "dead": {"dlq", "skipped"}, "purged": {"", "skipped"}} {

@@ -37,6 +37,34 @@ AS $$
                 ELSE c.retry_at END
 $$;
 
+-- Lists the partitions of a queue in which a group is halted. The index of halts covers the group's name in all
+-- queues, so this reads either that or the queue's partitions, whichever are fewer.
+CREATE OR REPLACE FUNCTION queen.log_halted_in_v1(p_queue_id UUID, p_group TEXT)
+RETURNS UUID[]
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_most INTEGER := 16;
+    v_pids UUID[];
+BEGIN
+    LOOP
+        v_pids := ARRAY(SELECT c.partition_id FROM queen.log_consumers AS c WHERE c.consumer_group = p_group AND c.halted_offset IS NOT NULL LIMIT v_most);
+        IF cardinality(v_pids) < v_most THEN
+            RETURN ARRAY(SELECT u.id FROM unnest(v_pids) AS u (id) WHERE (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = u.id) = p_queue_id);
+        END IF;
+        v_pids := ARRAY(SELECT p.id FROM queen.log_partitions AS p WHERE p.queue_id = p_queue_id LIMIT v_most);
+        IF cardinality(v_pids) < v_most THEN
+            RETURN ARRAY(SELECT u.id FROM unnest(v_pids) AS u (id) WHERE (SELECT c.halted_offset FROM queen.log_consumer_of_v1(u.id, p_group) AS c) IS NOT NULL);
+        END IF;
+        v_most := 8 * v_most;
+    END LOOP;
+END
+$$;
+
 -- Ends the wait and the halt of cursors that the caller has locked, and resets their retry and delivery
 -- counts. Leases and pauses stay. If p_group is NULL, it applies to every group. Cursors with nothing
 -- to reset are not written.

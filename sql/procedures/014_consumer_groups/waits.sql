@@ -39,6 +39,7 @@ CREATE OR REPLACE FUNCTION queen.log_wait_begin_v2(
     OUT r_state TEXT, OUT r_pids UUID[], OUT r_froms BIGINT[], OUT r_tos BIGINT[], OUT r_since TIMESTAMPTZ, OUT r_until TIMESTAMPTZ)
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_custom_plan
+SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
@@ -111,6 +112,23 @@ BEGIN
             OFFSET 0) AS k ON TRUE
         OFFSET 0) AS x
     WHERE x.state IS NOT NULL;
+END
+$$;
+
+-- Lists the partitions of a queue in which a group is halted, or has a pause of that partition without an end.
+CREATE OR REPLACE FUNCTION queen.log_wait_stopped_v1(p_tenant UUID, p_queue TEXT, p_group TEXT)
+RETURNS UUID[]
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_queue UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
+BEGIN
+    RETURN queen.log_halted_in_v1(v_queue, p_group) || ARRAY(
+        SELECT p.id FROM queen.log_pauses AS z CROSS JOIN LATERAL queen.log_partition_named_v1(v_queue, z.partition_name) AS p
+        WHERE z.queue_id = v_queue AND z.consumer_group = p_group AND z.paused_until = 'infinity');
 END
 $$;
 

@@ -3,6 +3,7 @@ package waits
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/signal"
 	"github.com/queenmq/queen/services/internal/sqlcall"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 const (
@@ -22,9 +24,13 @@ const (
 	// checkBatch is how many ranges one statement asks about, and checkTimeout bounds it.
 	checkBatch   = 4096
 	checkTimeout = 5 * time.Second
+	// sampleSize is how many ranges a wait that checks itself asks about at first, besides the named ones.
+	sampleSize = 8
+	// smallBatch divides the statements of such waits into two classes, each of which runs one at a time.
+	smallBatch = 128
 )
 
-// Poll returns the checks of all waits, for signal.RunPolls.
+// Poll returns the shared checks, for signal.RunPolls.
 func (s *Service) Poll() signal.Poll {
 	var quickAt, slowAt time.Time
 	return signal.Poll{
@@ -42,16 +48,91 @@ func (s *Service) Poll() signal.Poll {
 	}
 }
 
-// check asks about the waits that are announced or due. After a failure they go on waiting.
-func (s *Service) check(ctx context.Context, due func(*wait) bool) error {
-	taken, states := s.registry.take(due)
-	defer s.registry.apply(taken, states)
+// check asks about the waits that share, if they are announced or due. After a failure they go on waiting.
+func (s *Service) check(ctx context.Context, due func(*wait) bool) (err error) {
+	var taken []*wait
+	states := map[question]string{}
+	s.registry.locked(func() {
+		for _, waits := range s.registry.waits {
+			for w := range waits {
+				if w.shares() && w.result() == "" && (w.announced || due(w)) {
+					w.announced, taken = false, append(taken, w)
+					w.take(math.MaxInt, states)
+				}
+			}
+		}
+	})
 	for some := range slices.Chunk(slices.Collect(maps.Keys(states)), checkBatch) {
-		if err := s.ask(ctx, some, states); err != nil {
-			return err
+		if err = s.ask(ctx, some, states); err != nil {
+			break
 		}
 	}
-	return nil
+	s.registry.locked(func() {
+		for _, w := range taken {
+			if w.apply(w.partition, states) {
+				wakeup.Send(w.wake)
+			}
+		}
+	})
+	return err
+}
+
+// checkItself checks one wait, and returns its result or "". A periodic check also looks for halts and pauses.
+// The last one does too, and does not queue behind other waits.
+func (s *Service) checkItself(ctx context.Context, w *wait, periodic, last bool) (result string, _ error) {
+	var left, named int
+	s.registry.locked(func() {
+		result, left, periodic, w.announced = w.result(), len(w.ranges), periodic || w.announced, false
+	})
+	var stopped []uuid.UUID
+	if result == "" && periodic && left > sampleSize {
+		err := s.admitted(ctx, func(ctx context.Context) error {
+			return sqlcall.For(s.DB.DB, w.tenant).Row(ctx, "find halts", `SELECT queen.log_wait_stopped_v1($1, $2, $3)`, []any{w.tenant, w.queue, w.group}, &stopped)
+		})
+		if err != nil {
+			return "", err
+		}
+	}
+	s.registry.locked(func() {
+		for _, p := range stopped {
+			w.name(p)
+		}
+		named = len(w.named)
+	})
+	for size := named + sampleSize; result == "" && size > 0; {
+		states, passed := map[question]string{}, 0
+		s.registry.locked(func() { w.take(min(size, checkBatch), states) })
+		if err := s.askInTurn(ctx, states, last); err != nil {
+			return "", err
+		}
+		s.registry.locked(func() {
+			for q := range states {
+				if w.apply(q.partition, states) {
+					passed++
+				}
+			}
+			result = w.result()
+		})
+		if named -= len(states); 2*passed >= len(states) {
+			size = max(named, 4*passed)
+		} else {
+			size = named
+		}
+	}
+	return result, nil
+}
+
+// askInTurn keeps the waits that check themselves to two connections, and the small checks from queueing behind large ones.
+func (s *Service) askInTurn(ctx context.Context, states map[question]string, atOnce bool) error {
+	if turn := s.turns[min(len(states)/smallBatch, 1)]; !atOnce {
+		select {
+		case turn <- struct{}{}:
+			defer func() { <-turn }()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return s.admitted(ctx, func(ctx context.Context) error { return s.ask(ctx, slices.Collect(maps.Keys(states)), states) })
 }
 
 func (s *Service) ask(ctx context.Context, questions []question, states map[question]string) error {

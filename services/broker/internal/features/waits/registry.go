@@ -1,6 +1,8 @@
 package waits
 
 import (
+	"iter"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,24 +14,24 @@ import (
 )
 
 // offsets is a range of messages in a partition, with both ends.
-type offsets struct {
-	partition uuid.UUID
-	from, to  int64
-}
+type offsets struct{ from, to int64 }
 
 // wait is one request. Once it is added, registry.mu protects its mutable fields.
 type wait struct {
-	tenant uuid.UUID
-	group  string
+	key
+	queue  string
 	began  time.Time
 	resume Resume
-	done   chan struct{} // closed when it has its result
+	wake   chan struct{} // holds a token when it has its result, or should check itself
 
-	key       key
-	state     string    // the one that decides among the ranges that have one
-	ranges    []offsets // those that the group has not passed, in the order of their checks
-	announced bool      // the group may have moved since the last check began
+	state     string                // the one that decides among the ranges that have one
+	ranges    map[uuid.UUID]offsets // those that the group has not passed, by partition
+	named     map[uuid.UUID]bool    // the partitions among them that are asked about next
+	announced bool                  // the group may have moved in any partition since the last check began
 }
+
+// shares reports whether the wait is checked by the broker's poll.
+func (w *wait) shares() bool { return w.partition != uuid.Nil }
 
 // precedence has the states of ranges, the one that decides for a whole wait last.
 var precedence = []string{completed, skipped, paused, halted}
@@ -50,7 +52,7 @@ type key struct {
 
 // registry holds the waits of a broker.
 type registry struct {
-	kicked chan struct{} // holds a token while a wait may be announced
+	kicked chan struct{} // holds a token while a wait that shares may be announced
 	count  atomic.Int64  // spares acks the lock while nothing waits
 
 	mu    sync.Mutex
@@ -65,9 +67,6 @@ func newRegistry() registry {
 func (r *registry) add(w *wait) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if w.key = (key{tenant: w.tenant, group: w.group}); len(w.ranges) == 1 {
-		w.key.partition = w.ranges[0].partition
-	}
 	if r.waits[w.key] == nil {
 		r.waits[w.key] = map[*wait]struct{}{}
 	}
@@ -83,7 +82,9 @@ func (r *registry) remove(w *wait) string {
 		delete(r.waits, w.key)
 	}
 	r.count.Add(-1)
-	return w.result()
+	result := w.result()
+	w.ranges = nil // a check that is under way must not change it
+	return result
 }
 
 // announce is signal.Local.Progress.
@@ -95,7 +96,11 @@ func (r *registry) announce(tenant, partition uuid.UUID, group string) {
 	defer r.mu.Unlock()
 	if partition != uuid.Nil {
 		r.mark(key{tenant, partition, group})
-		r.mark(key{tenant: tenant, group: group})
+		for w := range r.waits[key{tenant: tenant, group: group}] {
+			if w.name(partition) {
+				wakeup.Send(w.wake)
+			}
+		}
 		return
 	}
 	for k := range r.waits {
@@ -107,61 +112,60 @@ func (r *registry) announce(tenant, partition uuid.UUID, group string) {
 
 func (r *registry) mark(k key) {
 	for w := range r.waits[k] {
-		w.announced = true
-		wakeup.Send(r.kicked)
+		if w.announced = true; w.shares() {
+			wakeup.Send(r.kicked)
+		} else {
+			wakeup.Send(w.wake)
+		}
 	}
+}
+
+// name has a partition asked about next, and reports whether the wait has a range in it.
+func (w *wait) name(partition uuid.UUID) bool {
+	_, ok := w.ranges[partition]
+	if ok {
+		w.named[partition] = true
+	}
+	return ok
 }
 
 // question asks where a group stands with a range. Equal ones are asked once.
 type question struct {
-	tenant uuid.UUID
-	group  string
+	key
 	offsets
 }
 
-// rangesPerCheck limits what one wait adds to a check.
-const rangesPerCheck = 1000
-
-// take returns the waits that are announced or that due selects, and their questions.
-func (r *registry) take(due func(*wait) bool) (taken []*wait, questions map[question]string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	questions = map[question]string{}
-	for _, waits := range r.waits {
-		for w := range waits {
-			if w.result() != "" || !w.announced && !due(w) {
-				continue
+// take adds questions about up to n ranges of a wait: the named ones, and then any.
+func (w *wait) take(n int, questions map[question]string) {
+	for _, partitions := range []iter.Seq[uuid.UUID]{maps.Keys(w.named), maps.Keys(w.ranges)} {
+		for p := range partitions {
+			if len(questions) >= n {
+				return
 			}
-			w.announced, taken = false, append(taken, w)
-			for _, o := range w.ranges[:min(len(w.ranges), rangesPerCheck)] {
-				questions[question{w.tenant, w.group, o}] = ""
-			}
+			delete(w.named, p)
+			questions[question{key{w.tenant, p, w.group}, w.ranges[p]}] = ""
 		}
 	}
-	return taken, questions
 }
 
-// apply gives the waits from take the states of their ranges. The ranges without one go to the end.
-func (r *registry) apply(taken []*wait, states map[question]string) {
+// apply records the state of a wait's range in a partition, and reports whether it had one.
+func (w *wait) apply(partition uuid.UUID, states map[question]string) bool {
+	o, ok := w.ranges[partition]
+	state := states[question{key{w.tenant, partition, w.group}, o}]
+	if !ok || state == "" {
+		return false
+	}
+	if slices.Index(precedence, state) > slices.Index(precedence, w.state) {
+		w.state = state
+	}
+	delete(w.ranges, partition)
+	delete(w.named, partition)
+	return true
+}
+
+// locked runs fn with the lock.
+func (r *registry) locked(fn func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, w := range taken {
-		before := len(w.ranges)
-		checked := w.ranges[:min(before, rangesPerCheck)]
-		w.ranges = w.ranges[len(checked):]
-		more := len(w.ranges) > 0
-		for _, o := range checked {
-			if state := states[question{w.tenant, w.group, o}]; state == "" {
-				w.ranges = append(w.ranges, o)
-			} else if slices.Index(precedence, state) > slices.Index(precedence, w.state) {
-				w.state = state
-			}
-		}
-		if w.result() != "" {
-			close(w.done)
-		} else if more && len(w.ranges) < before { // the group has probably passed others too
-			w.announced = true
-			wakeup.Send(r.kicked)
-		}
-	}
+	fn()
 }

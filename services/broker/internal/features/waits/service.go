@@ -3,7 +3,7 @@ package waits
 import (
 	"cmp"
 	"context"
-	"slices"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +13,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/signal"
+	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/meters"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
@@ -56,6 +58,7 @@ type Request struct {
 type Service struct {
 	*core.Core
 	registry registry
+	turns    [2]chan struct{} // see askInTurn
 	waiting  atomic.Int64
 	ended    map[string]*telemetry.Counter // by state
 }
@@ -63,6 +66,7 @@ type Service struct {
 // New builds a Service.
 func New(c *core.Core) *Service {
 	s := &Service{Core: c, registry: newRegistry(), ended: map[string]*telemetry.Counter{}}
+	s.turns = [2]chan struct{}{make(chan struct{}, 1), make(chan struct{}, 1)}
 	meter := c.Meter("waits")
 	meters.Gauge(meter, "queen.waits.waiting", "", "Requests that wait at this broker until a group has passed some messages.", s.waiting.Load)
 	ended := meters.NewAtomic(meter, "queen.waits.ended", "Waits for a group, by the state with which they ended.")
@@ -104,12 +108,12 @@ func (s *Service) Wait(ctx context.Context, call *entry.Call, req Request) (r Re
 	if err != nil {
 		return r, err
 	}
-	if r.State = w.result(); r.State == "" {
+	if r.State = w.result(); r.State == "" && req.Timeout > 0 {
 		if r.State, err = s.await(ctx, w, deadline); err != nil {
 			return r, err
 		}
 	}
-	if r.State == timedOut && req.Offset == nil {
+	if r.State = cmp.Or(r.State, timedOut); r.State == timedOut && req.Offset == nil {
 		w.resume.skipped = w.state == skipped
 		r.Resume = w.resume.String()
 	}
@@ -117,26 +121,31 @@ func (s *Service) Wait(ctx context.Context, call *entry.Call, req Request) (r Re
 	return r, nil
 }
 
-func (s *Service) begin(ctx context.Context, tenant uuid.UUID, req Request) (*wait, error) {
+// admitted runs a read with a slot, and repeats it after a transient failure.
+func (s *Service) admitted(ctx context.Context, read func(context.Context) error) error {
 	release, err := s.Admission.Acquire(ctx, limits.ClassWait)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer release()
-	w := &wait{tenant: tenant, group: req.Group, began: time.Now(), done: make(chan struct{})}
+	return dbcall.Failed("wait", dbcall.RetryRead(ctx, time.Now().Add(checkTimeout), read))
+}
+
+func (s *Service) begin(ctx context.Context, tenant uuid.UUID, req Request) (*wait, error) {
+	w := &wait{key: key{tenant: tenant, group: req.Group}, queue: req.Queue, began: time.Now(), wake: make(chan struct{}, 1)}
 	var pids []uuid.UUID
 	var froms, tos []int64
 	var since, until *time.Time
 	if req.Resume != nil {
 		since, until = new(time.UnixMicro(req.Resume.since)), new(time.UnixMicro(req.Resume.until))
 	}
-	err = dbcall.RetryRead(ctx, time.Now().Add(checkTimeout), func(ctx context.Context) error {
+	err := s.admitted(ctx, func(ctx context.Context) error {
 		return sqlcall.For(s.DB.DB, tenant).Row(ctx, "begin a wait", `SELECT * FROM queen.log_wait_begin_v2($1, $2, $3, NULLIF($4, ''), $5, $6, $7, $8, $9)`,
 			[]any{tenant, req.Queue, req.Group, req.Partition, req.PartitionID, req.Offset, maxRanges + 1, since, until}, &w.state, &pids, &froms, &tos, &since, &until)
 	})
 	switch {
 	case err != nil:
-		return nil, dbcall.Failed("wait", err)
+		return nil, err
 	case w.state == "no queue":
 		return nil, errNoQueue
 	case w.state == "no partition":
@@ -150,17 +159,18 @@ func (s *Service) begin(ctx context.Context, tenant uuid.UUID, req Request) (*wa
 	if req.Resume != nil && req.Resume.skipped && w.state == completed {
 		w.state = skipped
 	}
-	w.ranges = slices.Grow(w.ranges, len(pids))
-	for i := range pids {
-		w.ranges = append(w.ranges, offsets{pids[i], froms[i], tos[i]})
+	w.ranges, w.named = make(map[uuid.UUID]offsets, len(pids)), map[uuid.UUID]bool{}
+	for i, id := range pids {
+		w.ranges[id] = offsets{froms[i], tos[i]}
+	}
+	if len(pids) == 1 {
+		w.partition = pids[0]
 	}
 	return w, nil
 }
 
-func (s *Service) await(ctx context.Context, w *wait, deadline time.Time) (string, error) {
-	if time.Until(deadline) <= 0 {
-		return timedOut, nil
-	}
+// await returns the result of a wait, or "" after its deadline.
+func (s *Service) await(ctx context.Context, w *wait, deadline time.Time) (state string, err error) {
 	weight := baseWeight + len(w.ranges)/rangesPerPop
 	if !s.Pops.CountAsParked(weight) {
 		return "", limits.ErrOverloaded
@@ -172,17 +182,38 @@ func (s *Service) await(ctx context.Context, w *wait, deadline time.Time) (strin
 	s.registry.add(w)
 	active, stop := s.Suspensions.WhileActive(ctx, w.tenant)
 	defer stop()
-	timer := time.NewTimer(time.Until(deadline))
-	defer timer.Stop()
-	select {
-	case <-w.done:
-	case <-timer.C:
-	case <-s.Hub.Done():
-	case <-active.Done():
+	waiting, cancel := context.WithDeadline(active, deadline)
+	defer cancel()
+	if s.watch(waiting, w); errors.Is(context.Cause(waiting), context.DeadlineExceeded) {
+		_, err = s.checkItself(active, w, true, true)
 	}
-	state := s.registry.remove(w)
-	if err := cmp.Or(ctx.Err(), context.Cause(active)); state == "" && err != nil {
-		return "", err
+	if state = s.registry.remove(w); state != "" {
+		return state, nil
 	}
-	return cmp.Or(state, timedOut), nil
+	return "", cmp.Or(ctx.Err(), context.Cause(active), err)
+}
+
+// watch returns when the wait has its result, ctx ends or the broker stops. After a failed check it goes on.
+func (s *Service) watch(ctx context.Context, w *wait) {
+	var due <-chan time.Time
+	for result := ""; result == ""; {
+		if due == nil && !w.shares() {
+			if due = time.After(slowEvery); time.Since(w.began) < quickFor {
+				due = time.After(quickEvery)
+			}
+		}
+		select {
+		case <-w.wake:
+		case <-due:
+			due = nil
+		case <-s.Hub.Done():
+			return
+		case <-ctx.Done():
+			return
+		}
+		began := time.Now()
+		if result, _ = s.checkItself(ctx, w, due == nil, false); result == "" {
+			lifecycle.Sleep(ctx, min(max((checkShare-1)*time.Since(began), signal.Tick), slowEvery))
+		}
+	}
 }

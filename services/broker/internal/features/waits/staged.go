@@ -7,7 +7,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/sqlcall"
@@ -44,14 +43,9 @@ func (s *Service) awaitStaged(ctx context.Context, tenant uuid.UUID, req Request
 }
 
 func (s *Service) lastStaged(ctx context.Context, tenant uuid.UUID, req Request, upTo int64) (id *int64, _ error) {
-	release, err := s.Admission.Acquire(ctx, limits.ClassWait)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	err = dbcall.RetryRead(ctx, time.Now().Add(checkTimeout), func(ctx context.Context) error {
+	err := s.admitted(ctx, func(ctx context.Context) error {
 		return sqlcall.For(s.DB.DB, tenant).Row(ctx, "find staged messages", `SELECT queen.log_wait_staged_v1($1, $2, NULLIF($3, ''), $4)`,
 			[]any{tenant, req.Queue, req.Partition, upTo}, &id)
 	})
-	return id, dbcall.Failed("wait", err)
+	return id, err
 }
