@@ -206,6 +206,7 @@ DECLARE
     v_total  BIGINT;
     v_rows   JSONB[];
     v_tokens TEXT[];
+    v_queues UUID[] := queen.queue_ids_v1(p_tenant);
 BEGIN
     WITH names AS MATERIALIZED (
         SELECT n.trace_name COLLATE "C" AS name, count(*) AS traces, count(DISTINCT t.transaction_id) AS messages,
@@ -214,7 +215,7 @@ BEGIN
         JOIN queen.message_traces AS t ON t.id = n.trace_id
         JOIN queen.log_partitions AS p ON p.id = t.partition_id
         JOIN queen.queues AS q ON q.id = p.queue_id
-        WHERE q.tenant_id = p_tenant AND q.name ~ queen.listed_queues_v1()
+        WHERE p.queue_id = ANY (v_queues) AND q.name ~ queen.listed_queues_v1()
         GROUP BY n.trace_name
     ), page AS (
         SELECT * FROM names AS n

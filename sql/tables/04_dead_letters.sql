@@ -35,6 +35,9 @@ CREATE INDEX IF NOT EXISTS idx_log_dlq_partition_failed_at ON queen.log_dlq (par
 CREATE INDEX IF NOT EXISTS idx_log_dlq_failed_at ON queen.log_dlq (failed_at DESC, id DESC);
 CREATE INDEX IF NOT EXISTS idx_log_dlq_offset ON queen.log_dlq (partition_id, "offset");
 
+-- A redrive finds the groups of a partition here. The condition is always true, and keeps other queries off the index.
+CREATE INDEX IF NOT EXISTS idx_log_dlq_group ON queen.log_dlq (partition_id, consumer_group, failed_at) WHERE length(consumer_group) >= 0;
+
 CREATE INDEX IF NOT EXISTS idx_log_dlq_key ON queen.log_dlq (key_id) WHERE key_id IS NOT NULL;
 CREATE INDEX IF NOT EXISTS idx_log_dlq_error_key ON queen.log_dlq ((sealed_error ->> 'kid')) WHERE sealed_error IS NOT NULL;
 CREATE INDEX IF NOT EXISTS idx_log_dlq_replayed ON queen.log_dlq (partition_id) WHERE replayed_to IS NOT NULL;

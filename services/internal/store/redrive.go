@@ -19,11 +19,16 @@ type RedriveFilter struct {
 	DLQFilter
 	ToQueue    string
 	Unreadable []uuid.UUID // dead letters that an earlier step could not read
+	// Most ends a count at that many ready dead letters, unless it is 0. The others are then not counted.
+	Most int
 }
 
 // addKeys adds the filter keys that only a redrive has.
 func (f RedriveFilter) addKeys(out listing.Filters) {
 	out.Text("toQueue", f.ToQueue)
+	if f.Most > 0 {
+		out["most"] = f.Most
+	}
 	if len(f.Unreadable) > 0 {
 		out["unreadable"] = f.Unreadable
 	}

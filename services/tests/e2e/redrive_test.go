@@ -173,13 +173,13 @@ func TestRedriveOfALargeQueue(t *testing.T) {
 			b, q := largeBroker(t)
 			total := shape.partitions * shape.each
 			fillInSQL(t, b, q, shape.partitions, 0, shape.each)
-			pushed := besidePushes(t, b, q, func() { require.Equal(t, [2]int{1, total - 1}, redriven(t, b, q, `,"limit":1`)) })
+			pushed := besidePushes(t, b, q, func() { require.Equal(t, [2]int{1, min(total-1, 10_000)}, redriven(t, b, q, `,"limit":1`)) })
 			pushed += besidePushes(t, b, q, func() {
 				for left := total - 1; left > 0; {
 					out := postOK(t, b, redrivePath, fmt.Sprintf(`{"queue":%q,"limit":%d,"onlyGroup":false}`, q, limit))
 					require.EqualValues(t, min(left, limit), out["replayed"])
 					left -= min(left, limit)
-					require.EqualValues(t, left, out["remaining"])
+					require.EqualValues(t, min(left, 10_000), out["remaining"])
 				}
 			})
 			require.Equal(t, [3]int{total + pushed, 0, 0}, purged(t, b, q, `{"deadLetters":true,"dryRun":true}`))

@@ -31,6 +31,17 @@ AS $$
     WHERE z.r_until IS NULL
 $$;
 
+-- Returns the latest limited_until that a partition can have at p_now under its group's limit, or NULL without one.
+-- A scan that knows this can leave out limited partitions without the lookups of log_held_until_v2.
+CREATE OR REPLACE FUNCTION queen.log_limit_horizon_v1(p_queue_id UUID, p_group TEXT, p_now TIMESTAMPTZ)
+RETURNS TIMESTAMPTZ
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    RETURN (SELECT p_now + queen.rate_interval_v1(2, l.partition_rate) FROM queen.log_limits AS l WHERE l.queue_id = p_queue_id AND l.consumer_group = p_group);
+END
+$$;
+
 -- Returns the value of unheld_from that is valid until p_until: the last write of the oldest partition
 -- since p_since that has messages and is not held that long, and at most p_now. It returns NULL,
 -- without a scan, if the group has no holds.
@@ -44,8 +55,9 @@ AS $$
 DECLARE
     v_pauses_or_limits BOOLEAN := EXISTS (
         SELECT FROM queen.log_pauses AS z WHERE z.queue_id = ANY (p_queue_ids) AND z.consumer_group = p_group AND z.paused_until > p_until);
+    v_horizons         TIMESTAMPTZ[] := ARRAY(SELECT queen.log_limit_horizon_v1(q.id, p_group, p_now) FROM unnest(p_queue_ids) AS q (id));
 BEGIN
-    IF NOT v_pauses_or_limits
+    IF NOT v_pauses_or_limits AND (p_until < ANY (v_horizons)) IS NOT TRUE
        AND NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.consumer_group = p_group AND c.retry_at > p_until)
        AND NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.consumer_group = p_group AND c.halted_offset IS NOT NULL) THEN
         RETURN NULL;
@@ -56,6 +68,8 @@ BEGIN
         LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
         WHERE p.queue_id = ANY (p_queue_ids) AND queen.log_written_since_v1(p.last_write_at, p.written_at, p_since - interval '2 minutes')
           AND (c.partition_id IS NULL OR p.last_offset > c.committed)
+          -- The ack of a lease can give allowance back.
+          AND (c.limited_until > p_until AND c.worker_id IS NULL AND c.limited_until <= v_horizons[array_position(p_queue_ids, p.queue_id)]) IS NOT TRUE
           AND (queen.log_held_until_v2(p.queue_id, v_pauses_or_limits, p_group, p.name, c) > p_until) IS NOT TRUE);
 END
 $$;

@@ -21,7 +21,8 @@ AS $$
     LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
     WHERE p.queue_id = p_queue_id AND queen.log_written_since_v1(p.last_write_at, p.written_at, p_since - interval '2 minutes')
       AND p.last_offset > COALESCE(c.committed, -1)
-      AND (queen.log_held_until_v2(p_queue_id, p_pauses_or_limits, p_group, p.name, c) > p_now) IS NOT TRUE
+      AND CASE WHEN c.limited_until > p_now AND c.limited_until <= (SELECT queen.log_limit_horizon_v1(p_queue_id, p_group, p_now)) THEN FALSE
+               ELSE (queen.log_held_until_v2(p_queue_id, p_pauses_or_limits, p_group, p.name, c) > p_now) IS NOT TRUE END
 $$;
 
 CREATE OR REPLACE FUNCTION queen.log_has_pending_v1(

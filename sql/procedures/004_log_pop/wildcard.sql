@@ -96,9 +96,11 @@ DECLARE
     v_ranked           BOOLEAN; -- the priorities differ
     v_fair             queen.queues := (SELECT q FROM queen.queues AS q WHERE q.id = p_queue_ids[1] AND q.fairness_separator <> '' AND cardinality(p_queue_ids) = 1);
     v_seeding          TIMESTAMPTZ[] := ARRAY(SELECT queen.log_seeding_from_v1(q.id, p_group) FROM unnest(p_queue_ids) AS q (id));
+    v_horizons         TIMESTAMPTZ[];
 BEGIN
-    SELECT array_agg(u.id), min(s.r_since), min(s.r_verified), bool_or(s.r_pauses_or_limits), min(q.priority) < max(q.priority)
-    INTO r_open, r_since, r_verified, v_pauses_or_limits, v_ranked
+    SELECT array_agg(u.id), min(s.r_since), min(s.r_verified), bool_or(s.r_pauses_or_limits), min(q.priority) < max(q.priority),
+           array_agg(CASE WHEN s.r_pauses_or_limits THEN queen.log_limit_horizon_v1(u.id, p_group, p_now) END)
+    INTO r_open, r_since, r_verified, v_pauses_or_limits, v_ranked, v_horizons
     FROM unnest(p_queue_ids) AS u (id)
     CROSS JOIN LATERAL (SELECT x.has_pauses, x.has_limits, x.priority FROM queen.queues AS x WHERE x.id = u.id OFFSET 0) AS q
     CROSS JOIN LATERAL queen.log_search_scope_v3(u.id, q.has_pauses OR q.has_limits, p_group, p_now) AS s;
@@ -113,7 +115,8 @@ BEGIN
           AND COALESCE(p.last_offset > c.committed, queen.log_worth_contact_v1(
                   p.id, p.log_start, p.last_offset, p.last_write_at, v_seeding[array_position(p_queue_ids, p.queue_id)]))
           AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < p_now)
-          AND (queen.log_held_until_v2(p.queue_id, v_pauses_or_limits, p_group, p.name, c) > p_now) IS NOT TRUE
+          AND CASE WHEN c.limited_until > p_now AND c.limited_until <= v_horizons[array_position(r_open, p.queue_id)] THEN FALSE
+                   ELSE (queen.log_held_until_v2(p.queue_id, v_pauses_or_limits, p_group, p.name, c) > p_now) IS NOT TRUE END
         ORDER BY CASE WHEN v_ranked THEN (SELECT q.priority FROM queen.queues AS q WHERE q.id = p.queue_id) END DESC, random()
         LIMIT CASE WHEN v_fair.id IS NULL THEN p_size ELSE 16384 END);
     IF v_fair.id IS NOT NULL THEN

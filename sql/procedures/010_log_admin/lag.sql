@@ -13,12 +13,12 @@ $$;
 -- Returns the positions without a cursor in which a tenant's groups have pending messages, among the
 -- partitions whose age watermark is not after p_before. The aligned arrays say how many cursors each
 -- group has in those partitions of a queue. r_since is when the wanted message was written, if that is
--- known without reading a segment.
+-- known without reading a segment. p_scope is the tenant's queue_ids_v1.
 --
 -- log_readers_v2 finds the same positions by reading every cursor a second time. Here the counts tell
 -- how many there are, and the search ends with the last one. It begins at the latest write, because a
 -- running group lacks cursors only in new partitions.
-CREATE OR REPLACE FUNCTION queen.log_unread_v1(p_tenant UUID, p_before TIMESTAMPTZ, p_queues UUID[], p_groups TEXT[], p_cursors BIGINT[])
+CREATE OR REPLACE FUNCTION queen.log_unread_v1(p_tenant UUID, p_scope UUID[], p_before TIMESTAMPTZ, p_queues UUID[], p_groups TEXT[], p_cursors BIGINT[])
 RETURNS TABLE (r_queue_id UUID, r_queue TEXT, r_group TEXT, r_pid UUID, r_name TEXT, r_wanted BIGINT, r_lag BIGINT, r_since TIMESTAMPTZ)
 LANGUAGE sql STABLE
 AS $$
@@ -35,9 +35,8 @@ AS $$
             SELECT unnest(p_queues), unnest(p_groups), NULL, unnest(p_cursors), 0
             UNION ALL
             SELECT x.queue_id, NULL, NULL, 0, count(*)
-            FROM queen.queues AS q
-            JOIN queen.log_partitions AS x ON x.queue_id = q.id
-            WHERE q.tenant_id = p_tenant AND (x.oldest_live_at IS NULL OR x.oldest_live_at <= p_before)
+            FROM queen.log_partitions AS x
+            WHERE x.queue_id = ANY (p_scope) AND (x.oldest_live_at IS NULL OR x.oldest_live_at <= p_before)
             GROUP BY x.queue_id
         ) AS u (queue_id, name, at, cursors, partitions)
         GROUP BY u.queue_id, u.name
@@ -58,7 +57,7 @@ $$;
 -- For one at the start of its partition the time is the age watermark. Otherwise the segment
 -- is looked up, unless the watermark shows that none is old enough.
 -- The body is a single SELECT so that the planner inlines it; callers need custom plans.
-CREATE OR REPLACE FUNCTION queen.log_lagging_cursors_v1(p_tenant UUID, p_before TIMESTAMPTZ)
+CREATE OR REPLACE FUNCTION queen.log_lagging_cursors_v1(p_tenant UUID, p_scope UUID[], p_before TIMESTAMPTZ)
 RETURNS TABLE (
     r_group        TEXT,
     r_queue        TEXT,
@@ -78,7 +77,7 @@ AS $$
         JOIN queen.log_partitions AS p ON p.queue_id = q.id
         JOIN queen.log_consumers AS c ON c.partition_id = p.id
         CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, c.consumer_group, c.committed) AS f
-        WHERE q.tenant_id = p_tenant AND (p.oldest_live_at IS NULL OR p.oldest_live_at <= p_before)
+        WHERE p.queue_id = ANY (p_scope) AND (p.oldest_live_at IS NULL OR p.oldest_live_at <= p_before)
         GROUP BY q.id, c.consumer_group
     )
     SELECT l.consumer_group, l.queue, l.name, l.id, l.worker_id, l.lag, l.at
@@ -91,7 +90,7 @@ AS $$
             UNION ALL
             SELECT u.r_queue, u.r_group, u.r_pid, u.r_name, NULL, u.r_wanted, u.r_lag, u.r_since
             FROM (SELECT array_agg(c.queue_id) AS queues, array_agg(c.consumer_group) AS groups, array_agg(c.n) AS counts FROM cursors AS c) AS c
-            CROSS JOIN LATERAL queen.log_unread_v1(p_tenant, p_before, c.queues, c.groups, c.counts) AS u
+            CROSS JOIN LATERAL queen.log_unread_v1(p_tenant, p_scope, p_before, c.queues, c.groups, c.counts) AS u
         ) AS x
         CROSS JOIN LATERAL queen.log_backlog_v1(x.id, x.wanted, x.lag, x.consumer_group, x.since) AS b
         OFFSET 0
@@ -137,6 +136,8 @@ SET enable_sort = off
 SET work_mem = '32MB'
 SET jit = off
 AS $$
+DECLARE
+    v_queues UUID[] := queen.queue_ids_v1(p_tenant);
 BEGIN
     RETURN (
         WITH cursors AS MATERIALIZED (
@@ -150,11 +151,10 @@ BEGIN
                 SELECT c.consumer_group, c.total_consumed, c.halted_offset, p.id, p.queue_id, f.r_wanted AS wanted, f.r_pending AS lag,
                        COALESCE(p.oldest_live_at, '-infinity') AS bound,
                        p.oldest_live_at IS NOT NULL AND f.r_wanted = p.log_start AS exact
-                FROM queen.queues AS n
-                JOIN queen.log_partitions AS p ON p.queue_id = n.id
+                FROM queen.log_partitions AS p
                 JOIN queen.log_consumers AS c ON c.partition_id = p.id
                 CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, c.consumer_group, c.committed) AS f
-                WHERE n.tenant_id = p_tenant
+                WHERE p.queue_id = ANY (v_queues)
             ) AS l
             GROUP BY l.queue_id, l.consumer_group
         ), groups AS MATERIALIZED (
@@ -168,7 +168,7 @@ BEGIN
                 SELECT u.r_queue_id, u.r_group, 0, count(*), sum(u.r_lag), FALSE, 0,
                        min(COALESCE(u.r_since, (SELECT t.r_at FROM queen.log_pending_since_v1(u.r_pid, u.r_wanted) AS t)))
                 FROM (SELECT array_agg(c.queue_id) AS queues, array_agg(c.consumer_group) AS groups, array_agg(c.cursors) AS counts FROM cursors AS c) AS c
-                CROSS JOIN LATERAL queen.log_unread_v1(p_tenant, 'infinity', c.queues, c.groups, c.counts) AS u
+                CROSS JOIN LATERAL queen.log_unread_v1(p_tenant, v_queues, 'infinity', c.queues, c.groups, c.counts) AS u
                 GROUP BY u.r_queue_id, u.r_group
                 UNION ALL
                 SELECT k.r_queue_id, k.r_group, 0, 0, 0, FALSE, 0, NULL FROM queen.log_known_groups_v1(p_tenant, NULL) AS k
@@ -217,6 +217,7 @@ SET jit = off
 AS $$
 DECLARE
     v_before TIMESTAMPTZ := now() - make_interval(secs => 1 + p_min_lag_seconds::FLOAT8);
+    v_queues UUID[] := queen.queue_ids_v1(p_tenant);
 BEGIN
     RETURN (
         SELECT COALESCE(jsonb_agg(jsonb_build_object(
@@ -233,7 +234,7 @@ BEGIN
                ) ORDER BY l.r_since, l.r_group COLLATE "C", l.r_partition_id), '[]')
         FROM (
             SELECT c.*
-            FROM queen.log_lagging_cursors_v1(p_tenant, v_before) AS c
+            FROM queen.log_lagging_cursors_v1(p_tenant, v_queues, v_before) AS c
             WHERE c.r_queue ~ queen.listed_queues_v1()
             ORDER BY c.r_since, c.r_group COLLATE "C", c.r_partition_id
             LIMIT p_limit
@@ -252,12 +253,14 @@ SET plan_cache_mode = force_custom_plan
 SET work_mem = '32MB'
 SET jit = off
 AS $$
+DECLARE
+    v_queues UUID[] := queen.queue_ids_v1(p_tenant, p_queue);
 BEGIN
     RETURN (
         SELECT COALESCE(jsonb_object_agg(d.queue, jsonb_build_object(
                    'conflation', queen.log_conflates_v1(p_tenant, d.queue_id, p_group) IS TRUE,
                    'paused', EXISTS (SELECT FROM queen.log_group_pause_v1(d.queue_id, p_group)),
-                   'haltedPartitions', COALESCE(h.halted, 0),
+                   'haltedPartitions', cardinality(queen.log_halted_in_v1(d.queue_id, p_group)),
                    'partitions', d.partitions)), '{}')
         FROM (
             SELECT l.queue_id, l.queue, jsonb_agg(jsonb_build_object(
@@ -274,7 +277,7 @@ BEGIN
                        c.lease_expires_at, f.r_wanted AS wanted, f.r_pending AS lag
                 FROM queen.queues AS q
                 LEFT JOIN queen.log_subscribers_v1() AS g ON g.r_tenant = p_tenant AND g.r_group = p_group AND g.r_queue_id = q.id
-                JOIN queen.log_partitions AS p ON p.queue_id = q.id
+                JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.queue_id = ANY (v_queues)
                 LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
                 CROSS JOIN LATERAL queen.log_start_offset_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, g.r_at) AS n
                 CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, p_group, COALESCE(c.committed, n.r_next - 1)) AS f
@@ -286,13 +289,6 @@ BEGIN
             CROSS JOIN LATERAL queen.log_backlog_v1(l.id, l.wanted, l.lag, p_group) AS b
             GROUP BY l.queue_id, l.queue
         ) AS d
-        LEFT JOIN (
-            SELECT p.queue_id, count(*) AS halted
-            FROM queen.log_consumers AS c
-            JOIN queen.log_partitions AS p ON p.id = c.partition_id
-            WHERE c.consumer_group = p_group AND c.halted_offset IS NOT NULL
-            GROUP BY p.queue_id
-        ) AS h ON h.queue_id = d.queue_id
     );
 END
 $$;

@@ -17,30 +17,23 @@ AS $$
     WHERE q.tenant_id = p_tenant AND q.name = p_queue
 $$;
 
--- Counts the partitions and retained messages of each of a tenant's queues. A queue without
--- partitions has no row.
-CREATE OR REPLACE FUNCTION queen.log_queue_lanes_all_v1(p_tenant UUID)
+-- Counts the partitions and retained messages of each of some queues. A queue without partitions has no row.
+CREATE OR REPLACE FUNCTION queen.log_queue_lanes_v1(p_queues UUID[])
 RETURNS TABLE (r_queue UUID, r_partitions BIGINT, r_messages BIGINT)
 LANGUAGE sql STABLE
 AS $$
     SELECT p.queue_id, count(*), sum(greatest(p.last_offset - p.log_start + 1, 0))::BIGINT
-    FROM queen.queues AS q
-    JOIN queen.log_partitions AS p ON p.queue_id = q.id
-    WHERE q.tenant_id = p_tenant
-    GROUP BY p.queue_id
+    FROM queen.log_partitions AS p WHERE p.queue_id = ANY (p_queues) GROUP BY p.queue_id
 $$;
 
--- Counts the segments of each of a tenant's queues with one index-only pass over all segments.
-CREATE OR REPLACE FUNCTION queen.log_queue_segments_all_v1(p_tenant UUID)
+-- Counts the segments of each of some queues.
+CREATE OR REPLACE FUNCTION queen.log_queue_segments_v1(p_queues UUID[])
 RETURNS TABLE (r_queue UUID, r_segments BIGINT)
 LANGUAGE sql STABLE
 AS $$
-    SELECT p.queue_id, sum(s.n)::BIGINT
-    FROM (SELECT g.partition_id, count(*) AS n FROM queen.log_segments AS g GROUP BY g.partition_id) AS s
-    JOIN queen.log_partitions AS p ON p.id = s.partition_id
-    JOIN queen.queues AS q ON q.id = p.queue_id
-    WHERE q.tenant_id = p_tenant
-    GROUP BY p.queue_id
+    SELECT p.queue_id, count(*)
+    FROM queen.log_partitions AS p JOIN queen.log_segments AS s ON s.partition_id = p.id
+    WHERE p.queue_id = ANY (p_queues) GROUP BY p.queue_id
 $$;
 
 -- Returns a tenant's key and timer usage from the last rollup. The function is PL/pgSQL because
@@ -84,11 +77,16 @@ DECLARE
     c_live_bytes CONSTANT BIGINT := 16777216;
     v_segments   BOOLEAN := NOT p_cached AND queen.relation_bytes_v1('queen.log_segments_pkey') <= c_live_bytes;
     v_queues     JSONB;
+    v_ids        UUID[] := ARRAY(
+        SELECT x.id FROM queen.queues AS x
+        WHERE x.tenant_id = p_tenant AND x.name ~ queen.listed_queues_v1()
+          AND (p_namespace IS NULL OR x.namespace = p_namespace) AND (p_task IS NULL OR x.task = p_task)
+        ORDER BY x.name COLLATE "C" LIMIT p_limit OFFSET p_offset);
 BEGIN
     WITH parts AS MATERIALIZED (
-        SELECT l.* FROM queen.log_queue_lanes_all_v1(p_tenant) AS l WHERE NOT p_cached
+        SELECT l.* FROM queen.log_queue_lanes_v1(v_ids) AS l WHERE NOT p_cached
     ), segments AS MATERIALIZED (
-        SELECT s.* FROM queen.log_queue_segments_all_v1(p_tenant) AS s WHERE v_segments
+        SELECT s.* FROM queen.log_queue_segments_v1(v_ids) AS s WHERE v_segments
     )
     SELECT COALESCE(jsonb_agg(jsonb_build_object(
                'id', q.id,
@@ -103,12 +101,7 @@ BEGIN
                    'pending', COALESCE(s.pending_messages, 0), 'processing', COALESCE(s.processing_messages, 0))
            ) ORDER BY q.name COLLATE "C"), '[]')
     INTO v_queues
-    FROM (
-        SELECT x.id, x.name, x.namespace, x.task, x.created_at FROM queen.queues AS x
-        WHERE x.tenant_id = p_tenant AND x.name ~ queen.listed_queues_v1()
-          AND (p_namespace IS NULL OR x.namespace = p_namespace) AND (p_task IS NULL OR x.task = p_task)
-        ORDER BY x.name COLLATE "C" LIMIT p_limit OFFSET p_offset
-    ) AS q
+    FROM queen.queues AS q
     LEFT JOIN parts AS l ON l.r_queue = q.id
     LEFT JOIN segments AS g ON g.r_queue = q.id
     LEFT JOIN LATERAL queen.queue_figures_v1(q.id) AS s ON TRUE
@@ -116,7 +109,8 @@ BEGIN
         SELECT COALESCE(CASE WHEN p_cached THEN s.child_count ELSE l.r_partitions END, 0) AS partitions,
                COALESCE(CASE WHEN p_cached THEN s.total_messages ELSE l.r_messages END, 0) AS messages,
                COALESCE(CASE WHEN v_segments THEN g.r_segments ELSE s.segment_count END, 0) AS segments
-    ) AS f;
+    ) AS f
+    WHERE q.id = ANY (v_ids);
     RETURN queen.tenant_usage_v1(p_tenant) || jsonb_build_object('queues', v_queues);
 END
 $$;
@@ -381,7 +375,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT q.name::TEXT, COALESCE(l.r_partitions, 0), COALESCE(s.r_segments, 0), COALESCE(l.r_messages, 0)
     FROM queen.queues AS q
-    LEFT JOIN queen.log_queue_lanes_all_v1(p_tenant) AS l ON l.r_queue = q.id
-    LEFT JOIN queen.log_queue_segments_all_v1(p_tenant) AS s ON s.r_queue = q.id
+    LEFT JOIN queen.log_queue_lanes_v1((SELECT queen.queue_ids_v1(p_tenant))) AS l ON l.r_queue = q.id
+    LEFT JOIN queen.log_queue_segments_v1((SELECT queen.queue_ids_v1(p_tenant))) AS s ON s.r_queue = q.id
     WHERE q.tenant_id = p_tenant
 $$;

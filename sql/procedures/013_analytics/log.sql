@@ -62,6 +62,7 @@ DECLARE
     v_tenant UUID := COALESCE(NULLIF(p_filters ->> '_tenant', ''), '00000000-0000-0000-0000-000000000001')::UUID;
     v_limit  BIGINT := least(greatest(COALESCE((p_filters ->> 'limit')::BIGINT, 20), 1), 200);
     v_rows   JSONB;
+    v_queues UUID[] := queen.queue_ids_v1(v_tenant, p_filters ->> 'queue');
 BEGIN
     SELECT COALESCE(jsonb_agg(jsonb_build_object(
                'queue', l.name,
@@ -85,7 +86,7 @@ BEGIN
                count(*) FILTER (WHERE p.created_at >= now() - INTERVAL '24 hours') AS created_day,
                min(w.at) AS oldest, max(w.at) AS newest
         FROM queen.queues AS q
-        LEFT JOIN queen.log_partitions AS p ON p.queue_id = q.id
+        LEFT JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.queue_id = ANY (v_queues)
         CROSS JOIN LATERAL (SELECT queen.log_written_at_v1(p.last_write_at, p.written_at)) AS w (at)
         WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
           AND (NOT p_filters ? 'queue' OR q.name = p_filters ->> 'queue')

@@ -383,6 +383,8 @@ DECLARE
     v_tenant UUID := COALESCE(NULLIF(p_filters ->> '_tenant', ''), '00000000-0000-0000-0000-000000000001')::UUID;
     v_limit  BIGINT := least(greatest(COALESCE((p_filters ->> 'limit')::BIGINT, 200), 1), 1000);
     v_result JSONB;
+    v_queues UUID[] := queen.queue_ids_v1(v_tenant, p_filters ->> 'queue');
+    v_pids   UUID[] := queen.log_dlq_partitions_v1(v_queues);
 BEGIN
     WITH dlq_rows AS MATERIALIZED (
         SELECT d.id, d.failed_at
@@ -390,6 +392,7 @@ BEGIN
         JOIN queen.log_partitions AS p ON p.queue_id = q.id
         JOIN queen.log_dlq AS d ON d.partition_id = p.id
         WHERE q.tenant_id = v_tenant AND q.name = p_filters ->> 'queue'
+          AND CASE WHEN v_pids IS NULL THEN p.queue_id = ANY (v_queues) ELSE d.partition_id = ANY (v_pids) END
     ), sample AS MATERIALIZED (
         SELECT d.consumer_group, d.retry_count, d.failed_at, pg_column_size(d.payload) AS bytes, queen.dlq_signature_v1(d.error) AS text,
                d.sealed_error, CASE WHEN d.sealed_error IS NOT NULL THEN d.cause END AS sealed_cause

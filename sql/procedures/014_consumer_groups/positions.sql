@@ -187,6 +187,7 @@ SET jit = off
 AS $$
 DECLARE
     v_queue_id UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
+    v_queues   UUID[] := queen.queue_ids_v1(p_tenant, p_queue);
 BEGIN
     IF p_queue IS NOT NULL AND v_queue_id IS NULL THEN
         RETURN '[]';
@@ -201,7 +202,7 @@ BEGIN
                    array_agg(l.r_pid) FILTER (WHERE l.r_pending > 0 AND l.r_since IS NULL) AS ids,
                    array_agg(l.r_next) FILTER (WHERE l.r_pending > 0 AND l.r_since IS NULL) AS wanted,
                    array_agg(l.r_bound) FILTER (WHERE l.r_pending > 0 AND l.r_since IS NULL) AS bounds
-            FROM (SELECT * FROM queen.log_positions_v1(p_tenant, v_queue_id, NULL, NULL) OFFSET 0) AS l
+            FROM (SELECT * FROM queen.log_positions_v1(p_tenant, v_queue_id, NULL, NULL) WHERE p_queue IS NOT NULL OR r_queue_id = ANY (v_queues) OFFSET 0) AS l
             GROUP BY l.r_queue_id, l.r_group
         ), known AS (
             SELECT k.r_queue_id AS queue_id, k.r_group AS name FROM queen.log_known_groups_v1(p_tenant, v_queue_id) AS k

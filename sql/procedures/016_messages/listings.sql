@@ -32,6 +32,8 @@ DECLARE
     v_dead      RECORD;
     v_row       JSONB;
     v_rows      JSONB[];
+    v_queues    UUID[] := queen.queue_ids_v1(v_tenant, v_queue);
+    v_pids      UUID[] := queen.log_dlq_partitions_v1(v_queues, v_partition);
 BEGIN
     -- Select the rows and estimate how many fit, without reading any payload.
     SELECT array_agg(x.id ORDER BY x.failed_at DESC, x.id DESC),
@@ -48,6 +50,7 @@ BEGIN
             WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
               AND (v_queue IS NULL OR q.name = v_queue)
               AND (v_partition IS NULL OR p.name = v_partition)
+              AND CASE WHEN v_pids IS NULL THEN p.queue_id = ANY (v_queues) ELSE d.partition_id = ANY (v_pids) END
               AND (v_group IS NULL OR d.consumer_group = v_group)
               AND (v_since IS NULL OR d.failed_at >= v_since)
               AND (v_until IS NULL OR d.failed_at <= v_until)

@@ -1,5 +1,5 @@
 -- The first two passes of a purge: deleting the delayed and the ready messages that wait for a
--- sweeper. Each step examines p_rows rows in key order and commits on
+-- sweeper. Each step examines p_rows rows of the queue in key order and commits on
 -- its own. r_id is NULL after the last step, and otherwise the key from which the next one continues.
 --
 -- Only what was staged before the cutoff is deleted. The first step of a pass passes NULL and returns
@@ -26,6 +26,7 @@ AS $$
 DECLARE
     v_times TIMESTAMPTZ[];
     v_ids   BIGINT[];
+    v_key   BIGINT := hashtextextended(p_queue, 0);
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
     r_cutoff := COALESCE(p_cutoff, clock_timestamp());
@@ -33,12 +34,13 @@ BEGIN
            min(x.deliver_at) FILTER (WHERE x.n = p_rows), min(x.id) FILTER (WHERE x.n = p_rows), count(*) FILTER (WHERE x.chosen)
     INTO v_times, v_ids, r_deliver_at, r_id, r_deleted
     FROM (
-        SELECT d.deliver_at, d.id, row_number() OVER (ORDER BY d.deliver_at, d.id) AS n,
-               d.tenant_id = p_tenant AND d.queue = p_queue AND d."partition" = COALESCE(p_partition, d."partition")
+        SELECT d.deliver_at, d.id, row_number() OVER (ORDER BY hashtextextended(d.queue, 0), d.deliver_at, d.id) AS n,
+               d.queue = p_queue AND d."partition" = COALESCE(p_partition, d."partition")
                    AND d.created_at NOT BETWEEN r_cutoff AND clock_timestamp() AS chosen
         FROM queen.log_staged_delayed AS d
-        WHERE (d.deliver_at, d.id) > (COALESCE(p_deliver_at, '-infinity'), COALESCE(p_id, 0))
-        ORDER BY d.deliver_at, d.id
+        WHERE d.tenant_id = p_tenant AND hashtextextended(d.queue, 0) <= v_key
+          AND (hashtextextended(d.queue, 0), d.deliver_at, d.id) > (v_key, COALESCE(p_deliver_at, '-infinity'), COALESCE(p_id, 0))
+        ORDER BY hashtextextended(d.queue, 0), d.deliver_at, d.id
         LIMIT p_rows
     ) AS x;
     IF r_deleted > 0 AND NOT p_dry_run THEN
@@ -65,6 +67,7 @@ DECLARE
     v_only   SMALLINT := CASE WHEN p_partition IS NOT NULL THEN queen.log_staged_shard_v1(p_queue, p_partition) END;
     v_shards SMALLINT[];
     v_ids    BIGINT[];
+    v_key    BIGINT := hashtextextended(p_queue, 0);
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
     r_cutoff := COALESCE(p_cutoff, clock_timestamp());
@@ -72,12 +75,15 @@ BEGIN
            min(x.shard) FILTER (WHERE x.n = p_rows), min(x.id) FILTER (WHERE x.n = p_rows), count(*) FILTER (WHERE x.chosen)
     INTO v_shards, v_ids, r_shard, r_id, r_deleted
     FROM (
-        SELECT s.shard, s.id, row_number() OVER (ORDER BY s.shard, s.id) AS n,
-               s.tenant_id = p_tenant AND s.queue = p_queue AND s."partition" = COALESCE(p_partition, s."partition")
+        SELECT s.shard, s.id, row_number() OVER () AS n,
+               s.queue = p_queue AND s."partition" = COALESCE(p_partition, s."partition")
                    AND s.created_at NOT BETWEEN r_cutoff AND clock_timestamp() AS chosen
-        FROM queen.log_staged AS s
-        WHERE (s.shard, s.id) > (COALESCE(p_shard, v_only, 0::SMALLINT), COALESCE(p_id, 0)) AND s.shard <= COALESCE(v_only, 32767::SMALLINT)
-        ORDER BY s.shard, s.id
+        FROM generate_series(COALESCE(p_shard, v_only, 0), COALESCE(v_only, 63)) AS g (shard)
+        CROSS JOIN LATERAL (
+            SELECT r.shard, r.id, r.queue, r."partition", r.created_at FROM queen.log_staged AS r
+            WHERE r.shard = g.shard AND r.tenant_id = p_tenant AND hashtextextended(r.queue, 0) <= v_key
+              AND (hashtextextended(r.queue, 0), r.id) > (v_key, CASE WHEN g.shard = p_shard THEN p_id ELSE 0 END)
+            ORDER BY hashtextextended(r.queue, 0), r.id LIMIT p_rows) AS s
         LIMIT p_rows
     ) AS x;
     IF r_deleted > 0 AND NOT p_dry_run THEN

@@ -134,6 +134,8 @@ $$;
 CREATE OR REPLACE FUNCTION queen.stats_by_label_v1(p_kind TEXT, p_tenant UUID)
 RETURNS JSONB
 LANGUAGE sql STABLE
+SET enable_seqscan = off
+SET jit = off
 AS $$
     SELECT COALESCE(jsonb_agg(jsonb_build_object(
                p_kind, g.label,

@@ -46,28 +46,43 @@ END
 $$;
 
 -- Returns a tenant's backlog in total, and for the p_queues queues that have waited longest.
--- p_cap counts the due rows of all active tenants, and the later rows of this one.
+-- p_cap limits the rows that it reads from each table. Those that are due come first, and none is for a suspended tenant.
 CREATE OR REPLACE FUNCTION queen.staging_backlog_v1(p_tenant UUID, p_cap INT, p_queues INT)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_sort = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
     v_now TIMESTAMPTZ := statement_timestamp();
+    v_due BOOLEAN := (SELECT t.active FROM queen.scan_tenant_v1(p_tenant) AS t);
 BEGIN
     RETURN (
-        WITH examined AS (
+        WITH RECURSIVE firsts (key, at) AS ( -- the first delayed row of each queue
+            (SELECT hashtextextended(r.queue, 0), r.deliver_at FROM queen.log_staged_delayed AS r WHERE r.tenant_id = p_tenant ORDER BY 1, 2 LIMIT 1)
+            UNION ALL
+            SELECT n.* FROM firsts AS k CROSS JOIN LATERAL (
+                SELECT hashtextextended(r.queue, 0), r.deliver_at FROM queen.log_staged_delayed AS r
+                WHERE r.tenant_id = p_tenant AND hashtextextended(r.queue, 0) > k.key ORDER BY 1, 2 LIMIT 1) AS n
+        ), examined AS (
             (SELECT s.tenant_id, s.queue, LEAST(s.created_at, v_now) AS due, row_number() OVER () AS n
              FROM generate_series(0, 63) AS g (shard)
-             CROSS JOIN LATERAL (SELECT * FROM queen.log_staged_scan_v1(g.shard) AS r ORDER BY r.id LIMIT p_cap + 1) AS s
+             CROSS JOIN LATERAL (
+                 SELECT r.tenant_id, r.queue, r.created_at FROM queen.log_staged AS r
+                 WHERE r.shard = g.shard AND r.tenant_id = p_tenant ORDER BY hashtextextended(r.queue, 0), r.id LIMIT p_cap + 1) AS s
+             WHERE v_due
              LIMIT p_cap + 1)
             UNION ALL
             (SELECT d.tenant_id, d.queue, d.deliver_at, row_number() OVER ()
              FROM (
-                 (SELECT r.tenant_id, r.queue, r.deliver_at FROM queen.log_delayed_scan_v1() AS r
-                  WHERE r.deliver_at <= v_now AND r.active ORDER BY r.deliver_at LIMIT p_cap + 1)
+                 (SELECT x.* FROM firsts AS k CROSS JOIN LATERAL (
+                      SELECT r.tenant_id, r.queue, r.deliver_at FROM queen.log_staged_delayed AS r
+                      WHERE r.tenant_id = p_tenant AND hashtextextended(r.queue, 0) BETWEEN k.key AND k.key
+                      ORDER BY hashtextextended(r.queue, 0), r.deliver_at LIMIT p_cap + 1) AS x
+                  WHERE v_due AND k.at <= v_now AND x.deliver_at <= v_now)
                  UNION ALL
                  (SELECT r.tenant_id, r.queue, r.deliver_at FROM queen.log_staged_delayed AS r
                   WHERE r.tenant_id = p_tenant AND r.deliver_at > v_now ORDER BY hashtextextended(r.queue, 0) LIMIT p_cap + 1)) AS d
@@ -77,7 +92,7 @@ BEGIN
                    floor(EXTRACT(EPOCH FROM v_now - LEAST(v_now, min(x.due))) * 1000)::BIGINT AS age,
                    row_number() OVER (ORDER BY min(x.due), x.queue COLLATE "C") AS place
             FROM examined AS x
-            WHERE x.tenant_id = p_tenant AND x.n <= p_cap AND x.queue ~ queen.listed_queues_v1()
+            WHERE x.n <= p_cap AND x.queue ~ queen.listed_queues_v1()
               AND (x.tenant_id, x.queue) NOT IN (SELECT k.tenant_id, k.queue FROM queen.log_staged_deletions AS k)
             GROUP BY x.queue
         )

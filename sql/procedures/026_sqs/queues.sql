@@ -72,9 +72,11 @@ $$;
 CREATE OR REPLACE FUNCTION queen.sqs_unused_v1(p_tenant UUID, p_queue_id UUID, p_name TEXT)
 RETURNS BOOLEAN
 LANGUAGE sql STABLE
+SET enable_seqscan = off
+SET jit = off
 AS $$
     SELECT NOT (EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.queue_id = p_queue_id)
-        OR EXISTS (SELECT FROM queen.log_subscribers_v1() AS s WHERE s.r_queue_id = p_queue_id)
+        OR EXISTS (SELECT FROM queen.log_queue_subscribers_v1(p_queue_id))
         OR EXISTS (SELECT FROM queen.log_timers AS t WHERE t.tenant_id = p_tenant AND t.queue = p_name COLLATE "C")
         OR EXISTS (SELECT FROM queen.log_schedules AS s WHERE s.tenant_id = p_tenant AND s.queue = p_name COLLATE "C")
         OR queen.queue_has_messages_v1(p_tenant, p_queue_id, p_name))

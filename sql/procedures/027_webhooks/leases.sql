@@ -64,21 +64,21 @@ AS $$
 $$;
 
 -- Puts up to p_count webhooks that no broker runs under a lease. If more are waiting, the tenants take turns, and
--- so do the webhooks of each, by the time at which they last left a broker.
+-- so do the webhooks of each, by the time at which they last left a broker. The one whose settings reach c_bytes is the
+-- last, because a broker that lacks the memory for all of them reads those that wait again and again.
 CREATE OR REPLACE FUNCTION queen.webhooks_take_v1(p_lease UUID, p_count INTEGER)
 RETURNS VOID
 LANGUAGE plpgsql
 AS $$
 DECLARE
+    c_bytes CONSTANT INTEGER := 262144;
+    v_bytes INTEGER := 0;
+    v_id    UUID;
+    v_ids   UUID[];
     -- A join in the locking statement would take a lease that is newer than its snapshot for one that is gone.
-    v_gone UUID[] := ARRAY(SELECT w.lease_id FROM queen.webhooks AS w EXCEPT SELECT l.id FROM queen.webhook_leases AS l);
+    v_gone  UUID[] := ARRAY(SELECT w.lease_id FROM queen.webhooks AS w EXCEPT SELECT l.id FROM queen.webhook_leases AS l);
 BEGIN
-    UPDATE queen.webhooks AS w
-    SET lease_id = p_lease, status = w.status - 'inFlight',
-        -- A broker that lost its lease may have begun a request that it never reported, but not in the last 5 seconds.
-        wait = CASE WHEN w.lease_id IS NULL THEN w.wait ELSE
-            tstzrange(now(), greatest(now(), upper(w.wait), now() + make_interval(secs => 1 / (w.settings ->> 'ratePerSecond')::FLOAT8 - 5))) END
-    WHERE w.id = ANY (ARRAY(
+    FOREACH v_id IN ARRAY ARRAY(
         SELECT x.id
         FROM (
             SELECT f.id, f.since, row_number() OVER (PARTITION BY f.tenant_id ORDER BY f.since) AS turn
@@ -90,7 +90,18 @@ BEGIN
         JOIN queen.webhooks AS x ON x.id = n.id AND (x.lease_id IS NULL OR x.lease_id = ANY (v_gone))
         ORDER BY n.turn, n.since
         LIMIT p_count
-        FOR NO KEY UPDATE OF x SKIP LOCKED));
+        FOR NO KEY UPDATE OF x SKIP LOCKED)
+    LOOP
+        v_ids := v_ids || v_id;
+        v_bytes := v_bytes + (SELECT octet_length(w.settings::TEXT) FROM queen.webhooks AS w WHERE w.id = v_id);
+        EXIT WHEN v_bytes >= c_bytes;
+    END LOOP;
+    UPDATE queen.webhooks AS w
+    SET lease_id = p_lease, status = w.status - 'inFlight',
+        -- A broker that lost its lease may have begun a request that it never reported, but not in the last 5 seconds.
+        wait = CASE WHEN w.lease_id IS NULL THEN w.wait ELSE
+            tstzrange(now(), greatest(now(), upper(w.wait), now() + make_interval(secs => 1 / (w.settings ->> 'ratePerSecond')::FLOAT8 - 5))) END
+    WHERE w.id = ANY (v_ids);
 END
 $$;
 

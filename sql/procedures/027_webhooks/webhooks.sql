@@ -7,8 +7,7 @@
 --   4. The webhook's row.
 
 -- Formats webhooks for a response, by queue and group. The path and query of a URL can contain a credential, so
--- they are shown only with p_with_query, as are the responses of the endpoint. Halted partitions are counted in one
--- pass over their partial index, because many webhooks can have the same group name.
+-- they are shown only with p_with_query, as are the responses of the endpoint.
 CREATE OR REPLACE FUNCTION queen.webhook_views_v1(p_ids UUID[], p_with_query BOOLEAN)
 RETURNS JSONB[]
 LANGUAGE plpgsql STABLE
@@ -16,17 +15,7 @@ SET plan_cache_mode = force_custom_plan
 SET enable_seqscan = off
 SET jit = off
 AS $$
-DECLARE
-    v_groups TEXT[] := ARRAY(SELECT DISTINCT w.consumer_group FROM queen.webhooks AS w WHERE w.id = ANY (p_ids));
-    v_halted JSONB;
 BEGIN
-    SELECT jsonb_object_agg(h.queue_id || h.consumer_group, h.n) INTO v_halted
-    FROM (
-        SELECT (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = c.partition_id), c.consumer_group, count(*)
-        FROM queen.log_consumers AS c
-        WHERE c.consumer_group = ANY (v_groups) AND c.halted_offset IS NOT NULL
-        GROUP BY 1, 2
-    ) AS h (queue_id, consumer_group, n);
     RETURN ARRAY(
         SELECT w.settings || jsonb_build_object(
             'queue', w.queue,
@@ -42,7 +31,7 @@ BEGIN
             'broker', l.broker,
             'inFlight', COALESCE(CASE WHEN l.id IS NOT NULL THEN (w.status ->> 'inFlight')::INT END, 0),
             'throttled', w.status @> '{"throttled": true}',
-            'haltedPartitions', COALESCE(v_halted -> (m.queue_id || m.consumer_group), '0'),
+            'haltedPartitions', cardinality(queen.log_halted_in_v1(m.queue_id, m.consumer_group)),
             'lastSuccessAt', w.status -> 'lastSuccessAt',
             'lastError', to_jsonb(e.errors[1]),
             'recentErrors', e.errors)
@@ -108,6 +97,8 @@ $$;
 CREATE OR REPLACE FUNCTION queen.queue_has_messages_v1(p_tenant UUID, p_queue_id UUID, p_queue TEXT)
 RETURNS BOOLEAN
 LANGUAGE sql STABLE
+SET enable_seqscan = off
+SET jit = off
 AS $$
     SELECT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.queue_id = p_queue_id AND p.last_offset >= p.log_start)
         OR EXISTS (SELECT FROM queen.log_staged_delayed AS d

@@ -89,6 +89,8 @@ DECLARE
     v_partition TEXT := p_filters ->> 'partition';
     v_since     TIMESTAMPTZ := p_filters ->> 'from';
     v_until     TIMESTAMPTZ := p_filters ->> 'to';
+    v_queues    UUID[] := queen.queue_ids_v1(v_tenant, v_queue);
+    v_pids      UUID[] := queen.log_dlq_partitions_v1(v_queues, v_partition);
 BEGIN
     RETURN (
         WITH matches AS MATERIALIZED (
@@ -99,6 +101,7 @@ BEGIN
             WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
               AND (v_queue IS NULL OR q.name = v_queue)
               AND (v_partition IS NULL OR p.name = v_partition)
+              AND CASE WHEN v_pids IS NULL THEN p.queue_id = ANY (v_queues) ELSE d.partition_id = ANY (v_pids) END
               AND (v_group IS NULL OR d.consumer_group = v_group)
               AND (v_since IS NULL OR d.failed_at >= v_since)
               AND (v_until IS NULL OR d.failed_at <= v_until)

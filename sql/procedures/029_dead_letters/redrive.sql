@@ -55,18 +55,36 @@ AS $$
 $$;
 
 -- Counts the messages that are ready, and the dead letters in each other state. Returns an object
--- keyed by state, or NULL for an unknown queue.
+-- keyed by state, or NULL for an unknown queue. With the filter key "most" it stops at that many ready dead letters,
+-- and then counts no others.
 CREATE OR REPLACE FUNCTION queen.log_redrive_count_v1(p_filters JSONB)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_custom_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    f RECORD := queen.log_redrive_filter_v1(p_filters);
+    f       RECORD := queen.log_redrive_filter_v1(p_filters);
+    v_most  BIGINT := p_filters ->> 'most';
+    v_ready JSONB;
 BEGIN
     IF f.r_queue_id IS NULL THEN
         RETURN NULL;
+    END IF;
+    SELECT jsonb_build_object('ready', count(DISTINCT (x.r_pid, x.r_offset)) FILTER (WHERE x.r_offset >= 0) + count(*) FILTER (WHERE x.r_offset < 0))
+    INTO v_ready
+    FROM (
+        SELECT m.r_pid, m.r_offset
+        FROM queen.log_redrive_partitions_v1(p_filters, f.r_queue_id) AS p
+        CROSS JOIN LATERAL (
+            SELECT * FROM queen.log_redrive_matches_v1(p_filters, f.r_from, f.r_to, f.r_unreadable) WHERE r_pid = p.r_pid AND r_state = 'ready' OFFSET 0) AS m
+        LIMIT COALESCE(v_most, 0)
+    ) AS x
+    HAVING count(*) = v_most;
+    IF FOUND THEN
+        RETURN v_ready;
     END IF;
     RETURN (
         SELECT jsonb_build_object('ready', COALESCE(sum(c.ready), 0), 'replayed', COALESCE(sum(c.replayed), 0), 'timer', COALESCE(sum(c.timer), 0),
@@ -93,11 +111,13 @@ CREATE OR REPLACE FUNCTION queen.log_redrive_plan_v1(p_filters JSONB, p_limit IN
 RETURNS TABLE (r_ids UUID[], r_oldest TIMESTAMPTZ, r_now TIMESTAMPTZ)
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_custom_plan
+SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    f RECORD := queen.log_redrive_filter_v1(p_filters);
+    f      RECORD := queen.log_redrive_filter_v1(p_filters);
+    v_pids UUID[] := queen.log_dlq_partitions_v1(ARRAY[f.r_queue_id], p_filters ->> 'partition');
 BEGIN
     RETURN QUERY
     SELECT x.ids, s.oldest, now()
@@ -109,6 +129,7 @@ BEGIN
             FROM queen.log_redrive_partitions_v1(p_filters, f.r_queue_id) AS p
             JOIN queen.log_redrive_matches_v1(p_filters, f.r_from, f.r_to, f.r_unreadable) AS m ON m.r_pid = p.r_pid
             WHERE COALESCE(m.r_state = 'ready', FALSE) -- a plain equality is estimated to match few rows, which leads to a full sort
+              AND (v_pids IS NULL OR m.r_pid = ANY (v_pids))
             ORDER BY m.r_failed_at
             LIMIT p_limit
         ) AS o
@@ -197,6 +218,8 @@ CREATE OR REPLACE FUNCTION queen.log_dlq_groups_v1(p_tenant UUID, p_queue TEXT, 
 RETURNS TABLE (r_group TEXT, r_reads BOOLEAN)
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_custom_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
@@ -207,11 +230,14 @@ BEGIN
         RETURN;
     END IF;
     RETURN QUERY
-    SELECT d.consumer_group, queen.log_group_reads_v1(v_queue, d.consumer_group)
-    FROM queen.log_partitions AS p JOIN queen.log_dlq AS d ON d.partition_id = p.id
-    WHERE p.queue_id = v_queue
-    GROUP BY d.consumer_group
-    ORDER BY min(d.failed_at), d.consumer_group;
+    WITH RECURSIVE firsts (pid, name, at) AS ( -- the oldest dead letter of each partition and group
+        SELECT p.id, '' COLLATE "default", NULL::TIMESTAMPTZ FROM queen.log_partitions AS p WHERE p.queue_id = v_queue
+        UNION ALL
+        SELECT f.pid, n.* FROM firsts AS f CROSS JOIN LATERAL (
+            SELECT d.consumer_group, d.failed_at FROM queen.log_dlq AS d
+            WHERE d.partition_id = f.pid AND d.consumer_group > f.name AND length(d.consumer_group) >= 0
+            ORDER BY d.consumer_group, d.failed_at LIMIT 1) AS n)
+    SELECT f.name, queen.log_group_reads_v1(v_queue, f.name) FROM firsts AS f WHERE f.at IS NOT NULL GROUP BY f.name ORDER BY min(f.at), f.name;
 END
 $$;
 
@@ -243,6 +269,7 @@ CREATE OR REPLACE FUNCTION queen.log_redrive_drop_v1(p_filters JSONB, p_rows INT
 RETURNS BIGINT
 LANGUAGE plpgsql
 SET plan_cache_mode = force_custom_plan
+SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE

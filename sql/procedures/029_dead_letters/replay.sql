@@ -306,6 +306,8 @@ DECLARE
     v_until     TIMESTAMPTZ := NULLIF(p_filters ->> 'to', '')::TIMESTAMPTZ;
     v_ids       UUID[];
     v_n         BIGINT;
+    v_queues    UUID[] := queen.queue_ids_v1(v_tenant, v_queue);
+    v_pids      UUID[] := queen.log_dlq_partitions_v1(v_queues, v_partition);
 BEGIN
     PERFORM queen.require_active_tenant_v1(v_tenant);
     SELECT array_agg(x.id) INTO v_ids
@@ -316,6 +318,7 @@ BEGIN
         JOIN queen.queues AS q ON q.id = p.queue_id
         WHERE q.tenant_id = v_tenant AND q.name = v_queue
           AND (v_partition IS NULL OR p.name = v_partition)
+          AND CASE WHEN v_pids IS NULL THEN p.queue_id = ANY (v_queues) ELSE d.partition_id = ANY (v_pids) END
           AND (v_group IS NULL OR d.consumer_group = v_group)
           AND (v_since IS NULL OR d.failed_at >= v_since)
           AND (v_until IS NULL OR d.failed_at <= v_until)

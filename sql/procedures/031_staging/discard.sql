@@ -83,13 +83,18 @@ $$;
 CREATE OR REPLACE FUNCTION queen.log_staged_discard_all_v1(p_tenant UUID, p_queue TEXT)
 RETURNS VOID
 LANGUAGE plpgsql
+SET enable_seqscan = off
+SET jit = off
 AS $$
 BEGIN
     -- Delayed messages come first, so that the second statement finds one that was promoted meanwhile.
     DELETE FROM queen.log_staged_delayed AS d WHERE d.ctid = ANY (ARRAY(
-        SELECT x.ctid FROM queen.log_staged_delayed AS x WHERE x.tenant_id = p_tenant AND x.queue = p_queue FOR UPDATE NOWAIT));
+        SELECT x.ctid FROM queen.log_staged_delayed AS x
+        WHERE x.tenant_id = p_tenant AND hashtextextended(x.queue, 0) = hashtextextended(p_queue, 0) AND x.queue = p_queue FOR UPDATE NOWAIT));
     DELETE FROM queen.log_staged AS s WHERE s.ctid = ANY (ARRAY(
-        SELECT x.ctid FROM queen.log_staged AS x WHERE x.tenant_id = p_tenant AND x.queue = p_queue FOR UPDATE NOWAIT));
+        SELECT x.ctid FROM queen.log_staged AS x
+        WHERE x.shard = ANY (ARRAY(SELECT generate_series(0, 63)::SMALLINT))
+          AND x.tenant_id = p_tenant AND hashtextextended(x.queue, 0) = hashtextextended(p_queue, 0) AND x.queue = p_queue FOR UPDATE NOWAIT));
 EXCEPTION WHEN lock_not_available THEN
     RAISE EXCEPTION 'a sweeper is moving messages of the queue' USING ERRCODE = 'serialization_failure';
 END

@@ -2229,7 +2229,7 @@ paths:
         Each goes to the group that gave it up, and the groups take turns. If all groups receive them, a message that several groups gave up is replayed once. Each
         batch is stored in the transaction that deletes its dead letters, so repeat a call that failed.
 
-        Repeat the call until `remaining` is 0. Each call counts all matches, so give a large backlog a large `limit`. Concurrent calls
+        Repeat the call until `remaining` is 0. Except in a dry run, counting stops at 10,000 matches, without `skipped`. Concurrent calls
         neither lose nor duplicate a message, and the dedup window and `maxSize` do not apply.
       tags: [dead letters]
       x-queen-access: read-write

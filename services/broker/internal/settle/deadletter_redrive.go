@@ -22,6 +22,8 @@ const (
 	payloadMax = segment.MaxDecodedBytes/2 - redriveBytes
 	// dropRows is how many dead letters of replayed messages one transaction deletes.
 	dropRows = 5000
+	// countedMost ends the count of what a redrive leaves, which would make a series of calls quadratic. A dry run counts all.
+	countedMost = 10_000
 )
 
 // ErrNoQueue reports a redrive of a queue that does not exist.
@@ -43,7 +45,7 @@ type Redriven struct {
 	Replayed int64 // messages
 	// Dropped counts the dead letters that were only deleted, because their message had been replayed.
 	Dropped int64
-	// Remaining counts the messages that a further call would replay.
+	// Remaining counts the messages that a further call would replay, up to countedMost for each group.
 	Remaining int64
 	OnlyGroup bool // each message is for the group of its dead letter alone
 	Skipped
@@ -61,6 +63,9 @@ type Skipped struct {
 // stored in the transaction that deletes its dead letters, so a redrive that failed can be repeated,
 // and several can run at once.
 func (s *Replayer) Redrive(ctx context.Context, req Redrive) (Redriven, error) {
+	if !req.DryRun {
+		req.Filter.Most = countedMost
+	}
 	r := &redrive{Replayer: s, req: req}
 	err := req.Step(ctx, func(ctx context.Context) (err error) {
 		f := req.Filter

@@ -211,7 +211,7 @@ func TestSweepersReportNothingOfASuspendedTenant(t *testing.T) {
 		`SELECT count(*) FROM queen.group_lag_page_v2('00000000-0000-0000-0000-000000000000', 10, 10)`,
 		`SELECT jsonb_array_length(queen.kv_usage_step_v1(ARRAY(SELECT generate_series(0, 63)::smallint)) -> 'tenants')`,
 		`SELECT count(*) FROM queen.kv_usage`,
-		`SELECT (queen.staging_backlog_v1(gen_random_uuid(), 1, 1) -> 'capped')::boolean::int`,
+		`SELECT (queen.staging_backlog_v1('` + someTenant.String() + `', 1, 1) -> 'capped')::boolean::int`,
 	}
 	b.Suspend(someTenant)
 	require.Equal(t, map[string]any{"r_staged": 0., "r_staged_seconds": 0., "r_schedule_seconds": 0.}, b.Document(`SELECT to_jsonb(queen.staging_metrics_v1(10))`))

@@ -3,7 +3,7 @@ import { counted } from "../../ui/format";
 import type { Target } from "./Recipients";
 import { parameters, type Selection } from "./selection";
 
-/** Each call counts all matches, so few large calls are quicker than many small ones. */
+/** Each call counts what remains, so few large calls are quicker than many small ones. */
 const messagesPerCall = 10_000;
 
 export type Redriven = Pick<Schema<"Redriven">, "replayed" | "alreadyReplayed" | "remaining" | "skipped" | "onlyGroup">;

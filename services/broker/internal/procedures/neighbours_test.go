@@ -1,0 +1,116 @@
+package procedures_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
+	"github.com/queenmq/queen/services/internal/store"
+)
+
+// allRowsRead returns how many rows a call reads from all tables, by any kind of scan. Its changes are undone.
+func (b *bench) allRowsRead(call string) int64 {
+	b.t.Helper()
+	const read = `SELECT sum(seq_tup_read + COALESCE(idx_tup_fetch, 0))::bigint FROM pg_stat_xact_user_tables`
+	ctx := b.t.Context()
+	tx, err := b.Session().Begin(ctx)
+	require.NoError(b.t, err)
+	defer func() { _ = tx.Conn().Close(ctx) }()
+	var before, after int64
+	require.NoError(b.t, tx.QueryRow(ctx, read).Scan(&before))
+	_, err = tx.Exec(ctx, `SELECT queen.`+call)
+	require.NoError(b.t, err, call)
+	require.NoError(b.t, tx.QueryRow(ctx, read).Scan(&after))
+	require.NoError(b.t, tx.Rollback(ctx))
+	return after - before
+}
+
+func TestCallsForASmallQueueReadNothingOfALargeNeighbour(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	const rows = 4000
+	pid, _ := b.withDeadLetter("q", "g")
+	b.Cursor(pid, "g", -1)
+	b.writeWebhook(webhookWrite("q", "g"), webhooks.WebhookCreated)
+	b.Exec(`SELECT queen.send('q', '1'), queen.send('q', '2', deliver_at => now() + interval '2 days')`)
+	b.Exec(`WITH q AS (INSERT INTO queen.queues (tenant_id, name) VALUES (gen_random_uuid(), 'large') RETURNING id, tenant_id),
+		n AS (SELECT q.*, generate_series(1, $1) AS n FROM q),
+		p AS (INSERT INTO queen.log_partitions (queue_id, name, last_offset) SELECT id, n, 0 FROM n RETURNING id, name),
+		c AS (INSERT INTO queen.log_consumers (partition_id, consumer_group, halted_offset) SELECT id, 'g', 0 FROM p),
+		d AS (INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT p.id, 'g', n FROM p, n WHERE p.name = '1'),
+		s AS (INSERT INTO queen.log_staged (shard, tenant_id, message_id, queue, "partition", payload) SELECT n % 64, tenant_id, id, 'large', 'p', '1' FROM n)
+		INSERT INTO queen.log_staged_delayed (deliver_at, tenant_id, message_id, queue, "partition", payload)
+		SELECT now() + (n - 2000) * interval '1 s', tenant_id, id, 'large', 'p', '1' FROM n`, rows)
+	b.Exec(`ANALYZE`)
+	tenant := fmt.Sprintf(`'%s'`, store.DefaultTenant())
+	filter := fmt.Sprintf(`'{"_tenant": "%s", "queue": "q", "toQueue": "q"}'`, store.DefaultTenant())
+	for _, call := range []string{
+		`log_purge_delayed_step_v1(` + tenant + `, 'q', NULL, FALSE, NULL, NULL, NULL, 5000)`,
+		`log_purge_staged_step_v1(` + tenant + `, 'q', NULL, FALSE, NULL, NULL, NULL, 5000)`,
+		`log_staged_discard_all_v1(` + tenant + `, 'q')`,
+		`staging_backlog_v1(` + tenant + `, 100000, 10)`,
+		`sqs_unused_v1(` + tenant + `, gen_random_uuid(), 'new')`,
+		`get_dlq_messages_v1(` + filter + `)`, `get_dlq_messages_v1()`, `get_dlq_summary_v1(` + filter + `, 10, 1000)`,
+		`get_dlq_signatures_v1(` + filter + `)`, `log_dlq_purge_step_v1(` + filter + `, 100)`,
+		`log_redrive_plan_v1(` + filter + `, 100)`, `log_redrive_count_v1(` + filter + `)`, `log_dlq_groups_v1(` + tenant + `, 'q', NULL)`,
+		`get_partition_liveness_v1()`, `list_queues_v1()`, `get_namespaces_v1()`, `get_consumer_groups_v4()`,
+		`log_lagging_list_v1(0, ` + tenant + `, 10)`, `log_group_details_v1('g', ` + tenant + `, NULL, NULL, 10)`,
+		`log_group_summaries_v1(` + tenant + `, NULL)`, `log_wait_stopped_v1(` + tenant + `, 'q', 'g')`,
+		`webhook_get_v1(` + tenant + `, 'q', 'g', FALSE)`,
+	} {
+		require.Less(t, b.allRowsRead(call), int64(rows/10), call)
+	}
+}
+
+func TestTheStepsOfARedriveDoNotReadTheWholeBacklog(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	const rows = 4000
+	pid, _ := b.withDeadLetter("q", "g")
+	b.Exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT $1, 'g' || n % 2, n FROM generate_series(1, $2) AS n`, pid, rows)
+	filter := func(most int) string {
+		return fmt.Sprintf(`'{"_tenant": "%s", "queue": "q", "toQueue": "q", "most": %d}'`, store.DefaultTenant(), most)
+	}
+	for most, want := range map[int]int64{rows: rows, rows + 1: rows + 1, rows + 2: rows + 1} {
+		require.Equal(t, want, b.Count(`SELECT (queen.log_redrive_count_v1(`+filter(most)+`) -> 'ready')::bigint`))
+	}
+	for range 2 {
+		require.Less(t, b.allRowsRead(`log_redrive_count_v1(`+filter(100)+`)`), int64(rows/10))
+		require.Less(t, b.allRowsRead(fmt.Sprintf(`log_dlq_groups_v1('%s', 'q', NULL)`, store.DefaultTenant())), int64(rows/10))
+		b.Exec(`ANALYZE queen.log_dlq, queen.log_partitions`)
+	}
+}
+
+func TestAnEmptyPopByLabelLooksUpNoLimitForEachPartition(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.Exec(`WITH q AS (INSERT INTO queen.queues (name, has_limits) VALUES ('q', TRUE) RETURNING id),
+		l AS (INSERT INTO queen.log_limits (queue_id, consumer_group, partition_rate, partition_burst) SELECT id, 'g', 0.001, 1 FROM q),
+		p AS (INSERT INTO queen.log_partitions (queue_id, name, last_offset, last_write_at)
+			SELECT id, generate_series(1, 1000), 1, now() - interval '1 hour' FROM q RETURNING id)
+		INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, limited_until) SELECT id, 'g', 0, now() + interval '900 s' FROM p`)
+	const queues = `ARRAY(SELECT id FROM queen.queues)`
+	for _, call := range []string{`log_pop_sample_v1(` + queues + `, 'g', 64, now())`, `log_has_pending_v1('q', 'g')`} {
+		reads := b.ReadsOf(b.Session(), []string{"log_limits"}, `SELECT queen.`+call)["log_limits"]
+		require.Less(t, reads.Scans+reads.Rows, int64(20), call)
+	}
+	// Later searches leave the partitions out, unless the ack of a lease could give one its allowance back.
+	const passed = `SELECT (queen.log_unheld_from_v1(` + queues + `, 'g', 'epoch', now(), now() + interval '1 minute') = now())::int`
+	require.EqualValues(t, 1, b.Count(passed))
+	b.Exec(`UPDATE queen.log_consumers SET worker_id = 'w' WHERE partition_id = (SELECT id FROM queen.log_partitions WHERE name = '1')`)
+	require.Zero(t, b.Count(passed))
+}
+
+func TestASyncTakesOnlyAFewLargeWebhooks(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	for group := range 5 {
+		b.writeWebhook(webhookWrite("q", fmt.Sprint(group)), webhooks.WebhookCreated)
+	}
+	b.Exec(`UPDATE queen.webhooks SET settings = settings || jsonb_build_object('filter', repeat('x', 100000))`)
+	broker := webhookBroker()
+	require.Len(t, b.syncWebhooks(broker).Changed, 3)
+	require.Len(t, b.syncWebhooks(broker).Changed, 2)
+}
