@@ -128,8 +128,10 @@ func TestTraces(t *testing.T) {
 		} {
 			trace, a := call(t, 10+n, r.method, r.path, r.body)
 			require.Equal(t, http.StatusOK, a.Status, a)
-			request := c.Await(t, r.path, named(trace, r.method+" "+r.path))
-			c.Await(t, r.procedure, called(request, r.procedure))
+			c.Await(t, r.path, named(trace, r.method+" "+r.path))
+			c.Await(t, r.procedure, func(s harness.Span) bool { // the span of a batch may lie in between
+				return s.Trace == trace && strings.Contains(s.Attributes["db.query.text"], "queen."+r.procedure)
+			})
 		}
 	})
 }

@@ -3,6 +3,7 @@ package procedures_test
 import (
 	"bytes"
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -157,8 +158,16 @@ func TestCallsForTheCursorOfAnOpenApplicationAckStopWaiting(t *testing.T) {
 	for name, write := range writers {
 		release := b.hold(`SELECT FROM queen.log_partitions FOR NO KEY UPDATE`)
 		var call errgroup.Group
-		call.Go(func() error { return write(ctx) })
+		var seen atomic.Bool
+		call.Go(func() error {
+			err := write(ctx)
+			for !seen.Load() { // it also stops waiting for the partition
+				err = write(ctx)
+			}
+			return err
+		})
 		b.waiting(1)
+		seen.Store(true)
 		tx := b.application(pgx.ReadCommitted)
 		require.Empty(t, b.ackIn(tx, b.busy, group, "w-g", 1))
 		release()
