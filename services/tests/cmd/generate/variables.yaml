@@ -272,7 +272,7 @@ docs/internals/tuning.md:
   sections:
     - title: Admission
       readBy: [broker]
-      text: Admission limits the number of concurrent transactions to `DB_POOL_SIZE` less 8, but at least half of it, and at most 128. One class of work may hold two thirds of the slots, or 8 if that is more.
+      text: Admission limits the number of concurrent transactions to `DB_POOL_SIZE` less 8, but at least half of it, and at most 128. Rounds, pushes, pops and acks may each hold two thirds of the slots, or 8 if that is more. Transactions, streams, the SQS API, delayed pushes, waits and maintenance may each hold half of what the others leave. The same rule divides the slots of pops by queue, the management slots by kind of call, and the connections of each pool by the name of the call, which also covers polls and the reads of caches. A management write, a key, a timer or a schedule that meets a lock is repeated without its slot and connection, for 30 seconds or the statement timeout. It first waits 20 ms. Then one repetition at a time waits 500 ms, and the others 2 ms. A transaction, a stream cycle or a delayed push is repeated after 250 ms.
       variables:
         QUEEN_ADMISSION_MAX_WAITING: Requests of one class that may wait. Further ones get 429 immediately.
     - title: Rounds
