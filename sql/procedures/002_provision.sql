@@ -74,14 +74,17 @@ $$;
 -- deleted between the two inserts, the KEY SHARE lock skips it and its partitions stay unresolved; the
 -- foreign key alone would raise an error.
 --
--- With p_writing, the caller must store a segment in each new partition before it commits. The rows then get their
--- indexed times at once, so that its update can be HOT (invariant last-write).
-CREATE OR REPLACE FUNCTION queen.log_create_partitions_v1(
-    p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_pids UUID[], p_writing BOOLEAN)
-RETURNS VOID
+-- r_pids has the ids of all partitions, or NULL for an unresolved one, and r_new is TRUE for those that the call has created.
+--
+-- With p_counts, the caller must store a segment of that many messages in each new partition before it commits. The
+-- rows are then inserted as that push leaves them (invariant last-write).
+CREATE OR REPLACE FUNCTION queen.log_create_partitions_v2(
+    p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_pids UUID[], p_counts INT[], OUT r_pids UUID[], OUT r_new BOOLEAN[])
 LANGUAGE plpgsql
 AS $$
 DECLARE
+    v_missing   INT[] := array_positions(p_pids, NULL);
+    i           INT;
     v_queue     UUID;
     v_tenant    UUID;
     v_name      TEXT;
@@ -105,15 +108,20 @@ BEGIN
         PERFORM queen.queue_set_columns_v1(v_queue, d.r_columns) FROM queen.new_queue_options_v1(v_tenant, v_name) AS d WHERE d.r_columns <> '{}';
     END LOOP;
 
+    r_pids := p_pids;
+    FOREACH i IN ARRAY v_missing LOOP
+        r_pids[i] := gen_random_uuid();
+        r_new[i] := TRUE;
+    END LOOP;
     -- The outer sort locks all queues before the first insert.
-    v_at := CASE WHEN p_writing THEN clock_timestamp() END;
+    v_at := CASE WHEN p_counts IS NOT NULL THEN clock_timestamp() END;
     WITH created AS (
-        INSERT INTO queen.log_partitions (queue_id, name, last_write_at, written_at, oldest_live_at, oldest_txn_at)
-        SELECT q.id, d.name, COALESCE(v_at, now()), v_at, v_at, v_at
+        INSERT INTO queen.log_partitions (id, queue_id, name, last_offset, last_write_at, written_at, oldest_live_at, oldest_txn_at)
+        SELECT r_pids[d.ord], q.id, d.name, COALESCE(p_counts[d.ord], 0) - 1, COALESCE(v_at, now()), v_at, v_at, v_at
         FROM (
-            SELECT u.tenant, u.queue, u.name
-            FROM (SELECT unnest(p_tenants), unnest(p_queues), unnest(p_partitions), unnest(p_pids)) AS u (tenant, queue, name, pid)
-            WHERE u.pid IS NULL AND u.name IS NOT NULL
+            SELECT u.*
+            FROM (SELECT generate_subscripts(p_pids, 1), unnest(p_tenants), unnest(p_queues), unnest(p_partitions)) AS u (ord, tenant, queue, name)
+            WHERE r_new[u.ord] AND u.name IS NOT NULL
             ORDER BY u.tenant, u.queue COLLATE "C"
         ) AS d
         CROSS JOIN LATERAL (SELECT k.id FROM queen.queues AS k WHERE k.tenant_id = d.tenant AND k.name = d.queue FOR KEY SHARE) AS q
@@ -124,6 +132,10 @@ BEGIN
     SELECT array_agg(c.queue_id), array_agg(c.id) INTO v_queue_ids, v_created FROM created AS c;
     IF v_created IS NOT NULL THEN
         PERFORM queen.log_create_cursors_v1(v_queue_ids, v_created);
+    END IF;
+    IF cardinality(v_created) IS DISTINCT FROM cardinality(v_missing) THEN
+        r_pids := queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, p_pids);
+        r_new := ARRAY(SELECT u.pid IN (SELECT unnest(v_created)) FROM unnest(r_pids) AS u (pid));
     END IF;
 END
 $$;
@@ -143,15 +155,30 @@ DECLARE
     v_pids UUID[] := queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, NULL);
 BEGIN
     IF array_position(v_pids, NULL) IS NOT NULL THEN
-        PERFORM queen.log_create_partitions_v1(p_tenants, p_queues, p_partitions, v_pids, FALSE);
+        PERFORM queen.log_create_partitions_v2(p_tenants, p_queues, p_partitions, v_pids, NULL);
     END IF;
 END
 $$;
 
--- Returns the ids of partitions, and creates those that are missing. The last two parameters are those of
--- log_partition_ids_v1 and log_create_partitions_v1.
-CREATE OR REPLACE FUNCTION queen.log_resolve_partitions_v1(
-    p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_known UUID[] DEFAULT NULL, p_writing BOOLEAN DEFAULT FALSE)
+-- Returns the ids that log_create_partitions_v2 has returned, and raises an error if one is missing.
+CREATE OR REPLACE FUNCTION queen.log_require_resolved_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_pids UUID[])
+RETURNS UUID[]
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    IF array_position(p_pids, NULL) IS NULL THEN
+        RETURN p_pids;
+    END IF;
+    -- With valid names, only a concurrent deletion can cause this.
+    RAISE EXCEPTION 'QMULTI resolved % of % segments', cardinality(array_remove(p_pids, NULL)), cardinality(p_queues)
+        USING ERRCODE = CASE WHEN '' = ANY (p_queues) OR array_position(p_queues, NULL) IS NOT NULL
+                OR array_position(p_partitions, NULL) IS NOT NULL OR array_position(p_tenants, NULL) IS NOT NULL
+            THEN 'invalid_parameter_value' ELSE 'serialization_failure' END;
+END
+$$;
+
+-- Returns the ids of partitions, and creates those that are missing. p_known is as in log_partition_ids_v1.
+CREATE OR REPLACE FUNCTION queen.log_resolve_partitions_v2(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_known UUID[] DEFAULT NULL)
 RETURNS UUID[]
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
@@ -161,17 +188,9 @@ DECLARE
     v_pids UUID[] := queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, p_known);
 BEGIN
     IF array_position(v_pids, NULL) IS NOT NULL THEN
-        PERFORM queen.log_create_partitions_v1(p_tenants, p_queues, p_partitions, v_pids, p_writing);
-        v_pids := queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, v_pids);
+        v_pids := (queen.log_create_partitions_v2(p_tenants, p_queues, p_partitions, v_pids, NULL)).r_pids;
     END IF;
-    IF array_position(v_pids, NULL) IS NULL THEN
-        RETURN v_pids;
-    END IF;
-    -- With valid names, only a concurrent deletion can cause this.
-    RAISE EXCEPTION 'QMULTI resolved % of % segments', cardinality(array_remove(v_pids, NULL)), cardinality(p_queues)
-        USING ERRCODE = CASE WHEN '' = ANY (p_queues) OR array_position(p_queues, NULL) IS NOT NULL
-                OR array_position(p_partitions, NULL) IS NOT NULL OR array_position(p_tenants, NULL) IS NOT NULL
-            THEN 'invalid_parameter_value' ELSE 'serialization_failure' END;
+    RETURN queen.log_require_resolved_v1(p_tenants, p_queues, p_partitions, v_pids);
 END
 $$;
 

@@ -135,9 +135,8 @@ DECLARE
 BEGIN
     -- One statement reads both, so that a purge cannot come between them.
     SELECT least(greatest(p.txns_start, p_first), p_last + 1), s.hashes INTO v_start, v_hashes
-    FROM queen.log_partitions AS p
-    LEFT JOIN LATERAL queen.log_span_hashes_v1(p_pid, greatest(p.txns_start, p_first) - 1, p_last) AS s ON TRUE
-    WHERE p.id = p_pid;
+    FROM queen.log_partition_of_v1(p_pid) AS p
+    LEFT JOIN LATERAL queen.log_span_hashes_v1(p_pid, greatest(p.txns_start, p_first) - 1, p_last) AS s ON TRUE;
     IF v_start > p_first AND ((p_old ->> 'from')::BIGINT > p_first OR v_old_to < v_start) THEN
         PERFORM queen.streams_reject_v1('purged', jsonb_build_object('from', p_first, 'to', v_start)::TEXT);
     END IF;
@@ -195,8 +194,8 @@ BEGIN
         PERFORM set_config('lock_timeout', p_wait_ms::TEXT, TRUE);
     END IF;
     SELECT * INTO c FROM queen.log_consumers AS l
-    WHERE l.partition_id = p_pid AND l.consumer_group = p_group AND l.worker_id = NULLIF(p_worker, '')
-    FOR UPDATE;
+    WHERE queen.log_is_cursor_v1(l, p_pid, p_group) AND l.worker_id = NULLIF(p_worker, '')
+    ORDER BY l.epoch DESC LIMIT 1 FOR UPDATE;
     IF NOT FOUND THEN
         PERFORM queen.streams_reject_v1('ack_rejected', 'invalid or expired lease', 'lease_lost');
     END IF;
@@ -220,7 +219,7 @@ BEGIN
             v_named := ARRAY[v_offset];
         END IF;
         IF p_release AND v_hash IS NOT NULL AND v_named = '{}' AND v_from + v_count < v_last
-           AND v_first >= (SELECT p.log_start FROM queen.log_partitions AS p WHERE p.id = p_pid) THEN
+           AND v_first >= (SELECT p.log_start FROM queen.log_partition_of_v1(p_pid) AS p) THEN
             PERFORM queen.streams_reject_v1('ack_rejected', 'unknown message: the leased batch has none with this transactionId', 'unknown_message');
         END IF;
         v_repeated := v_named <> '{}' AND v_from >= ALL (v_named) AND NOT p_may_repeat;
@@ -323,7 +322,7 @@ BEGIN
         END IF;
         SELECT (SELECT q.name FROM queen.queues AS q WHERE q.id = p.queue_id AND q.tenant_id = p_tenant), p.name
         INTO v_queue, v_partition
-        FROM queen.log_partitions AS p WHERE p.id = v_pid;
+        FROM queen.log_partition_of_v1(v_pid) AS p;
         IF v_queue IS NULL THEN
             v_partition := NULL;
             PERFORM queen.streams_reject_v1('partition_not_found', 'partition not found');
@@ -365,7 +364,7 @@ BEGIN
             v_acked := queen.streams_ack_v2(v_pid, v_group, p_cycle ->> 'worker', v_ack, v_release, v_may_repeat, p_wait_ms);
         ELSIF v_applied > 0 THEN
             -- Cleanup cannot see the new state yet. With an ack, the locked cursor keeps the partition.
-            PERFORM FROM queen.log_partitions AS p WHERE p.id = v_pid FOR KEY SHARE;
+            PERFORM FROM queen.log_partitions AS p WHERE queen.log_is_partition_v1(p, v_pid) ORDER BY p.epoch DESC LIMIT 1 FOR KEY SHARE;
             IF NOT FOUND THEN
                 PERFORM queen.streams_reject_v1('partition_not_found', 'partition not found');
             END IF;

@@ -337,7 +337,7 @@ BEGIN
     END IF;
     RETURN EXISTS (
         SELECT FROM queen.queues AS q
-        WHERE q.id = (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = p_pid) AND q.tenant_id = queen.deleted_tenant_v1());
+        WHERE q.id = (SELECT p.queue_id FROM queen.log_partition_of_v1(p_pid) AS p) AND q.tenant_id = queen.deleted_tenant_v1());
 END
 $$;
 

@@ -26,6 +26,9 @@ CREATE TABLE IF NOT EXISTS queen.log_partitions (
     replay_end       BIGINT,
     -- The offset up to which a partition has had only SQS sends, or NULL.
     sqs_sent_through BIGINT,
+    -- The number of pushes, and what log_epoch_v1 makes of it (001_log_schema/rows.sql).
+    writes           BIGINT NOT NULL DEFAULT 0,
+    epoch            BIGINT NOT NULL DEFAULT 0,
     UNIQUE (queue_id, name)
 ) WITH (
     fillfactor = 70,
@@ -34,6 +37,12 @@ CREATE TABLE IF NOT EXISTS queen.log_partitions (
     autovacuum_vacuum_cost_delay = 0,
     vacuum_truncate = off
 );
+
+-- They find the current version of a partition, by id and by name (001_log_schema/rows.sql).
+CREATE INDEX IF NOT EXISTS idx_log_partitions_newest
+    ON queen.log_partitions (uuid_hash_extended(id, 0), epoch);
+CREATE INDEX IF NOT EXISTS idx_log_partitions_named_newest
+    ON queen.log_partitions (hashtextextended(name, uuid_hash_extended(queue_id, 0)), epoch);
 
 -- Lets a wildcard pop scan only recently written partitions. last_write_at changes at most once a
 -- minute, so that most pushes are HOT updates (001_log_schema/writes.sql).

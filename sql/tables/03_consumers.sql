@@ -114,6 +114,9 @@ CREATE TABLE IF NOT EXISTS queen.log_consumers (
     progress_at       TIMESTAMPTZ,
     -- The name that the holder of the lease has sent, or NULL. It has no meaning without a lease.
     worker_name       TEXT,
+    -- The number of claims, renewals and acks that are not of a whole batch, and what log_epoch_v1 makes of it (001_log_schema/rows.sql).
+    writes            BIGINT NOT NULL DEFAULT 0,
+    epoch             BIGINT NOT NULL DEFAULT 0,
     PRIMARY KEY (partition_id, consumer_group)
 ) WITH (
     fillfactor = 50,
@@ -122,6 +125,26 @@ CREATE TABLE IF NOT EXISTS queen.log_consumers (
     autovacuum_vacuum_cost_delay = 0,
     vacuum_truncate = off
 );
+
+-- It finds the current version of a cursor (001_log_schema/rows.sql).
+CREATE INDEX IF NOT EXISTS idx_log_consumers_newest
+    ON queen.log_consumers (hashtextextended(consumer_group, uuid_hash_extended(partition_id, 0)), epoch);
+
+-- The hashes get no statistics. In a table with few rows and many old versions, their correlation is a matter of
+-- chance, and a high one makes the planner read all versions of a row and sort them.
+DO $$
+DECLARE
+    v_index REGCLASS;
+BEGIN
+    FOR v_index IN
+        SELECT a.attrelid FROM pg_catalog.pg_attribute AS a
+        WHERE a.attrelid = ANY ('{queen.idx_log_partitions_newest, queen.idx_log_partitions_named_newest, queen.idx_log_consumers_newest}'::regclass[])
+          AND a.attnum = 1 AND a.attstattarget IS DISTINCT FROM 0
+    LOOP
+        EXECUTE format('ALTER INDEX %s ALTER COLUMN 1 SET STATISTICS 0', v_index);
+    END LOOP;
+END
+$$;
 
 -- Claims and acks that succeed leave the columns in these conditions NULL, so they remain HOT updates.
 CREATE INDEX IF NOT EXISTS idx_log_consumers_waiting

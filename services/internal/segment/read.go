@@ -104,7 +104,7 @@ func (r *Reader) Expand(data []byte) ([]byte, error) {
 
 func header(blob []byte) (zstd.Header, error) {
 	var h zstd.Header
-	if err := h.Decode(withoutKeyID(blob)); err != nil {
+	if err := h.Decode(WithoutKeyID(blob)); err != nil {
 		return h, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	if h.Skippable {

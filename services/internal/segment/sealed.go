@@ -12,8 +12,8 @@ import (
 // tells SQL the id of the key. queen.log_push_multi_v2 moves the id into a column and stores the rest.
 const keyPrefix = "\x5e\x2a\x4d\x18\x10\x00\x00\x00"
 
-// withoutKeyID returns a blob as it is stored.
-func withoutKeyID(blob []byte) []byte {
+// WithoutKeyID returns a blob as it is stored.
+func WithoutKeyID(blob []byte) []byte {
 	if n := len(keyPrefix) + envelope.IDSize; len(blob) > n && bytes.HasPrefix(blob, []byte(keyPrefix)) {
 		return blob[n:]
 	}

@@ -98,6 +98,7 @@ func ofBrokers() []family {
 		{"queen_admission_trains_per_s", gauge, ""},
 		{"queen_admission_txn_per_train", gauge, ""},
 		{"queen_admission_cycle_ms", gauge, ""},
+		{"queen_slow_queues", gauge, ""},
 		{"queen_admission_inflight", gauge, "lane"},
 		{"queen_admission_waiting", gauge, "lane"},
 		{"queen_file_buffer_pending", gauge, ""},

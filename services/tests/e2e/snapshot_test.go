@@ -36,3 +36,48 @@ func TestOldSnapshotWithoutASessionIsReported(t *testing.T) {
 		})
 	}
 }
+
+func TestQueueIsSlowWhileAnOldSnapshotKeepsItsVersions(t *testing.T) {
+	t.Parallel()
+	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
+	exchange := func(queue string) {
+		sent := s.PushEach(t, queue, "p", 2)
+		for len(sent) > 0 {
+			got := s.Pop(t, queue, "consumerGroup=g&subscriptionMode=all&batch=1&wait=true&timeout=60000")
+			require.Equal(t, sent[:1], got.IDs())
+			s.AckOK(t, "g", got.Acks("completed")...)
+			sent = sent[1:]
+		}
+	}
+	exchangeUntil := func(slowQueues float64) {
+		for deadline := time.Now().Add(5 * time.Minute); s.Each[0].Metric(t, "queen_slow_queues") != slowQueues; {
+			require.True(t, time.Now().Before(deadline), "there are not %v slow queues", slowQueues)
+			for range 10 {
+				exchange("hot")
+			}
+		}
+	}
+	exchange("hot")
+
+	dump, err := s.DB.Pool.Begin(t.Context())
+	require.NoError(t, err)
+	_, err = dump.Exec(t.Context(), `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT FROM queen.queues`)
+	require.NoError(t, err)
+	// Four of these versions fill a page.
+	s.DB.Exec(t, `DO $$ DECLARE r TID := (SELECT ctid FROM queen.log_consumers); BEGIN
+		SET LOCAL enable_seqscan = off;
+		FOR i IN 1..4400 LOOP
+			UPDATE queen.log_consumers SET last_error = repeat('x', 1700) WHERE ctid = r RETURNING ctid INTO r;
+		END LOOP;
+	END $$`)
+	exchangeUntil(1)
+	for range 5 {
+		exchange("hot")
+		exchange("quiet")
+	}
+
+	require.NoError(t, dump.Rollback(t.Context()))
+	s.DB.Exec(t, `VACUUM queen.log_consumers`)
+	exchangeUntil(0)
+	exchange("hot")
+}

@@ -32,6 +32,7 @@ DROP FUNCTION IF EXISTS queen.log_claim_v1(TEXT, UUID[], UUID, TEXT[], TEXT[], I
 DROP FUNCTION IF EXISTS queen.log_claim_v2(queen.queues, TEXT, UUID[], TEXT[], TEXT[], INTEGER[], BIGINT[], INTEGER[], BOOLEAN[], BOOLEAN, INTEGER,
     BOOLEAN, TEXT, TEXT, BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_clear_has_pauses_v1(UUID);
+DROP FUNCTION IF EXISTS queen.log_create_partitions_v1(UUID[], TEXT[], TEXT[], UUID[], BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_cursor_figures_v1();
 DROP FUNCTION IF EXISTS queen.log_cursor_lag_v1(BIGINT, BIGINT, BIGINT);
 DROP FUNCTION IF EXISTS queen.log_dlq_find_v1(UUID, UUID, TEXT, UUID);
@@ -70,6 +71,8 @@ DROP FUNCTION IF EXISTS queen.log_position_fault_v1(TEXT, BIGINT, BOOLEAN, TEXT,
 DROP FUNCTION IF EXISTS queen.log_purge_rows_v1(TEXT, UUID[], TIMESTAMPTZ);
 DROP FUNCTION IF EXISTS queen.log_purged_span_v1(UUID, BIGINT, BIGINT);
 DROP FUNCTION IF EXISTS queen.log_readers_v1(UUID, UUID);
+DROP FUNCTION IF EXISTS queen.log_resolve_partitions_v1(UUID[], TEXT[], TEXT[], UUID[], BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_resolve_writable_v1(UUID[], TEXT[], TEXT[], UUID[], BYTEA[]);
 DROP FUNCTION IF EXISTS queen.log_retention_plan_v1();
 DROP FUNCTION IF EXISTS queen.log_retries_above_v1(JSONB, BIGINT);
 DROP FUNCTION IF EXISTS queen.log_search_scope_v1(UUID, BOOLEAN, TEXT, TIMESTAMPTZ);

@@ -109,8 +109,8 @@ LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
     RETURN (SELECT COALESCE(c.committed >= p_end, TRUE = ALL (queen.log_ack_below_v1(p_pid, c.committed, p_hashes)))
-            FROM queen.log_consumers AS c
-            WHERE c.partition_id = p_pid AND c.consumer_group = p_group AND c.worker_id IS DISTINCT FROM p_worker
+            FROM queen.log_consumer_of_v1(p_pid, p_group) AS c
+            WHERE c.worker_id IS DISTINCT FROM p_worker
               AND (hashtext(p_worker) = ANY (c.superseded)) IS NOT TRUE) IS TRUE;
 END
 $$;

@@ -21,22 +21,6 @@ AS $$
     FROM generate_series(0, octet_length(p) / 16 - 1) AS g
 $$;
 
--- Returns the partition with a given name, for use in lateral joins. The body is a single SELECT so
--- that the planner inlines it.
---
--- The range condition and ORDER BY force the unique index. With a plain equality and no statistics,
--- the planner may choose idx_log_partitions_queue_write and scan every partition of the queue. The
--- upper bound stops the scan from comparing the rest of the index page.
-CREATE OR REPLACE FUNCTION queen.log_partition_named_v1(p_queue_id UUID, p_name TEXT)
-RETURNS SETOF queen.log_partitions
-LANGUAGE sql STABLE
-AS $$
-    SELECT p.* FROM queen.log_partitions AS p
-    WHERE p.queue_id = p_queue_id AND p.name BETWEEN p_name AND p_name
-    ORDER BY p.name
-    LIMIT 1
-$$;
-
 -- Formats a timestamp for push and pop responses: UTC, microseconds, trailing Z.
 CREATE OR REPLACE FUNCTION queen.iso_us_v1(p_at TIMESTAMPTZ)
 RETURNS TEXT
@@ -96,7 +80,7 @@ BEGIN
     FROM (
         SELECT p.id, p.queue_id, p.name FROM queen.log_partitions AS p WHERE p.id = ANY (p_ids)
         UNION ALL
-        SELECT d.id, (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = d.partition_id), '' FROM queen.log_dlq AS d WHERE d.id = ANY (p_ids)
+        SELECT d.id, (SELECT p.queue_id FROM queen.log_partition_of_v1(d.partition_id) AS p), '' FROM queen.log_dlq AS d WHERE d.id = ANY (p_ids)
         UNION ALL
         SELECT t.id, t.queue_id, '' FROM queen.sqs_move_tasks AS t WHERE t.id = ANY (p_ids)
     ) AS x

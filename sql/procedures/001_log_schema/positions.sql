@@ -144,7 +144,7 @@ BEGIN
     CROSS JOIN LATERAL queen.log_queue_subscribers_v1(q.queue_id) AS s
     CROSS JOIN LATERAL unnest(q.parts) AS p
     CROSS JOIN LATERAL queen.log_start_offset_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, s.r_at) AS n
-    WHERE NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND c.consumer_group = s.r_group OFFSET 0);
+    WHERE NOT EXISTS (SELECT FROM queen.log_consumer_of_v1(p.id, s.r_group) AS c);
 END
 $$;
 
@@ -157,7 +157,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT c.r_pid,
            CASE WHEN min(c.r_committed) < min(c.r_committed) FILTER (WHERE c.r_group <> '__QUEUE_MODE__')
-                     AND NOT queen.log_queue_mode_counts_v1((SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = c.r_pid))
+                     AND NOT queen.log_queue_mode_counts_v1((SELECT p.queue_id FROM queen.log_partition_of_v1(c.r_pid) AS p))
                 THEN min(c.r_committed) FILTER (WHERE c.r_group <> '__QUEUE_MODE__') ELSE COALESCE(min(c.r_committed), -1) END,
            COALESCE(bool_or(c.r_leased_until > now()), FALSE),
            count(*) FILTER (WHERE c.r_group <> '__QUEUE_MODE__'),

@@ -66,7 +66,7 @@ DECLARE
     v_above BIGINT; -- the first offset of the previous row
 BEGIN
     SELECT COALESCE(p_end, p.replay_end), greatest(p_low, p.log_start), least(p_high, p.replay_end) INTO p_end, p_low, p_high
-    FROM queen.log_partitions AS p WHERE p.id = p_pid;
+    FROM queen.log_partition_of_v1(p_pid) AS p;
     WHILE p_end >= p_low LOOP
         SELECT * INTO s FROM queen.log_replay_at_v1(p_pid, p_end);
         EXIT WHEN NOT FOUND;
@@ -130,7 +130,7 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_last  BIGINT := (SELECT p.last_offset FROM queen.log_partitions AS p WHERE p.id = p_pid);
+    v_last  BIGINT := (SELECT p.last_offset FROM queen.log_partition_of_v1(p_pid) AS p);
     v_first BIGINT;
 BEGIN
     LOOP
@@ -218,9 +218,8 @@ SET jit = off
 AS $$
 BEGIN
     RETURN (
-        SELECT c.committed FROM queen.log_consumers AS c
-        WHERE c.partition_id = p_pid AND c.consumer_group = p_group
-          AND (p_group <> '__QUEUE_MODE__' OR queen.log_queue_mode_counts_v1((SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = p_pid))
+        SELECT c.committed FROM queen.log_consumer_of_v1(p_pid, p_group) AS c
+        WHERE (p_group <> '__QUEUE_MODE__' OR queen.log_queue_mode_counts_v1((SELECT p.queue_id FROM queen.log_partition_of_v1(p_pid) AS p))
                OR (SELECT k.r_named = 0 FROM queen.log_consumption_v1(ARRAY[p_pid]) AS k)));
 END
 $$;

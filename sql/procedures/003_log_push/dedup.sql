@@ -117,7 +117,7 @@ BEGIN
         SELECT i, x.last_offset, x.txns_start,
                COALESCE(p_dedup_seconds[i], (SELECT q.dedup_window_seconds FROM queen.queues AS q WHERE q.id = x.queue_id)) AS seconds
         FROM unnest(p_ords) AS i
-        CROSS JOIN LATERAL (SELECT * FROM queen.log_partitions AS k WHERE k.id BETWEEN p_pids[i] AND p_pids[i] ORDER BY k.id DESC LIMIT 1) AS x
+        CROSS JOIN LATERAL queen.log_partition_of_v1(p_pids[i]) AS x
     LOOP
         v_from[p.i] := greatest(p.txns_start - 1,
             CASE WHEN p_known[p.i] IS NOT NULL AND p_verified[p.i] <= p.last_offset AND p.seconds <= p_windows[p.i] THEN p_verified[p.i] END);

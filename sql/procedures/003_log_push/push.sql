@@ -24,7 +24,7 @@ BEGIN
     END IF;
     PERFORM FROM (SELECT unnest(p_pids) ORDER BY 1) AS u (pid)
     CROSS JOIN LATERAL (
-        SELECT FROM queen.log_partitions AS k WHERE k.id BETWEEN u.pid AND u.pid ORDER BY k.id DESC LIMIT 1 FOR NO KEY UPDATE) AS x;
+        SELECT FROM queen.log_partitions AS k WHERE queen.log_is_partition_v1(k, u.pid) ORDER BY k.epoch DESC LIMIT 1 FOR NO KEY UPDATE) AS x;
 END
 $$;
 
@@ -34,8 +34,8 @@ RETURNS VOID
 LANGUAGE plpgsql
 AS $$
 BEGIN
-    PERFORM FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id
-    WHERE p.id = p_pid AND (p.name <> p_partition OR q.name <> p_queue OR q.tenant_id <> p_tenant) IS NOT TRUE;
+    PERFORM FROM queen.log_partition_of_v1(p_pid) AS p JOIN queen.queues AS q ON q.id = p.queue_id
+    WHERE (p.name <> p_partition OR q.name <> p_queue OR q.tenant_id <> p_tenant) IS NOT TRUE;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'QPUSH partition % vanished mid-push', p_pid USING ERRCODE = 'serialization_failure';
     END IF;
@@ -57,29 +57,32 @@ BEGIN
 END
 $$;
 
--- Returns the ids of a push's partitions, and creates the missing ones. Unlike log_resolve_partitions_v1, it returns NULL
--- where the push would be rejected, and creates nothing for that.
-CREATE OR REPLACE FUNCTION queen.log_resolve_writable_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_known UUID[], p_blobs BYTEA[])
-RETURNS UUID[]
+-- Finds the partitions of a push and creates the missing ones, with the results of log_create_partitions_v2. With p_shared,
+-- a partition stays unresolved where the push would be rejected. Otherwise an unresolved one is an error.
+CREATE OR REPLACE FUNCTION queen.log_push_partitions_v1(
+    p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_known UUID[], p_counts INT[], p_blobs BYTEA[], p_shared BOOLEAN,
+    OUT r_pids UUID[], OUT r_new BOOLEAN[])
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    v_pids UUID[] := queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, p_known);
-    i      INT;
+    i INT;
 BEGIN
-    IF array_position(v_pids, NULL) IS NULL THEN
-        RETURN v_pids;
+    r_pids := queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, p_known);
+    IF array_position(r_pids, NULL) IS NULL THEN
+        RETURN;
     END IF;
     FOR i IN
-        SELECT u.i FROM (SELECT generate_subscripts(v_pids, 1)) AS u (i)
-        WHERE (SELECT TRUE FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenants[u.i])
-           OR v_pids[u.i] IS NULL AND queen.log_blob_key_id_v1(p_blobs[u.i]) IS NULL
-              AND queen.queue_encrypts_v1(p_tenants[u.i], p_queues[u.i])
+        SELECT u.i FROM (SELECT generate_subscripts(r_pids, 1)) AS u (i)
+        WHERE p_shared AND (
+            (SELECT TRUE FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenants[u.i])
+            OR r_pids[u.i] IS NULL AND queen.log_blob_key_id_v1(p_blobs[u.i]) IS NULL AND queen.queue_encrypts_v1(p_tenants[u.i], p_queues[u.i]))
     LOOP
         p_tenants[i] := NULL;
     END LOOP;
-    PERFORM queen.log_create_partitions_v1(p_tenants, p_queues, p_partitions, v_pids, TRUE);
-    RETURN queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, v_pids);
+    SELECT * INTO r_pids, r_new FROM queen.log_create_partitions_v2(p_tenants, p_queues, p_partitions, r_pids, COALESCE(p_counts, '{}'));
+    IF NOT p_shared THEN
+        r_pids := queen.log_require_resolved_v1(p_tenants, p_queues, p_partitions, r_pids);
+    END IF;
 END
 $$;
 
@@ -133,6 +136,8 @@ DECLARE
     v_unchecked  INT[]; -- the positions to probe
     v_sqs        INT[]; -- the positions in SQS queues
     v_duplicates TEXT;
+    v_found      RECORD;
+    v_new        BOOLEAN[]; -- by position: the call has created the partition, with the offset of its segment
     -- The current partition and its queue.
     i            INT;
     p            RECORD;
@@ -152,9 +157,12 @@ DECLARE
     v_ends       BIGINT[];
     v_key_ids    TEXT[];
 BEGIN
-    r_pids := CASE WHEN array_position(p_pids, NULL) IS NULL THEN p_pids
-                   WHEN v_shared THEN queen.log_resolve_writable_v1(p_tenants, p_queues, p_partitions, p_pids, p_blobs)
-                   ELSE queen.log_resolve_partitions_v1(p_tenants, p_queues, p_partitions, p_pids, TRUE) END;
+    r_pids := p_pids;
+    IF array_position(p_pids, NULL) IS NOT NULL THEN
+        v_found := queen.log_push_partitions_v1(p_tenants, p_queues, p_partitions, p_pids, p_msg_counts, p_blobs, v_shared);
+        r_pids := v_found.r_pids;
+        v_new := v_found.r_new;
+    END IF;
     r_bases := array_fill(NULL::BIGINT, ARRAY[v_n]);
     r_times := array_fill(NULL::TIMESTAMPTZ, ARRAY[v_n]);
     v_ends := r_bases;
@@ -164,16 +172,16 @@ BEGIN
         PERFORM queen.log_lock_partitions_v1(r_pids, p_wait_ms);
     END IF;
 
-    -- SKIP LOCKED can still wait while it follows a row's update chain, so it locks in id order too. The
-    -- backward scan reaches the newest row version first, and a long transaction can keep thousands of old
-    -- ones. The outer sort takes all locks before the first iteration.
+    -- SKIP LOCKED can still wait while it follows a row's update chain, so it locks in id order too.
+    -- The outer sort takes all locks before the first iteration.
     FOR p IN
         SELECT u.ord, x.*
         FROM (SELECT generate_series(1, v_n), unnest(r_pids) ORDER BY 2) AS u (ord, pid)
+        CROSS JOIN LATERAL queen.log_partition_row_v1(u.pid) AS n
         CROSS JOIN LATERAL (
-            SELECT k.ctid AS row_id, k.queue_id, k.name, k.last_offset, k.txns_start, k.last_write_at, k.written_at
-            FROM queen.log_partitions AS k WHERE k.id BETWEEN u.pid AND u.pid ORDER BY k.id DESC LIMIT 1
-            FOR NO KEY UPDATE SKIP LOCKED) AS x
+            SELECT k.ctid AS row_id, k.queue_id, k.name, CASE WHEN v_new[u.ord] THEN -1 ELSE k.last_offset END AS last_offset,
+                   k.txns_start, k.last_write_at, k.written_at
+            FROM queen.log_partitions AS k WHERE k.ctid = n.r_row FOR NO KEY UPDATE SKIP LOCKED) AS x
         ORDER BY x.queue_id
     LOOP
         i := p.ord;
@@ -187,8 +195,8 @@ BEGIN
         END IF;
         v_vanished := v_tenant = queen.deleted_tenant_v1() OR p.name <> p_partitions[i] OR v_name <> p_queues[i] OR v_tenant <> p_tenants[i];
         IF v_vanished OR v_suspended OR v_encrypts AND queen.log_blob_key_id_v1(p_blobs[i]) IS NULL THEN
-            -- A partition that this call has just created must not stay empty (invariant last-write).
-            IF v_shared AND (p.last_offset >= 0 OR p.written_at IS NULL) THEN
+            -- A partition that this call has just created must not stay without its segment (invariant last-write).
+            IF v_shared AND v_new[i] IS NOT TRUE THEN
                 r_pids[i] := NULL;
                 CONTINUE;
             ELSIF v_vanished THEN
@@ -204,15 +212,15 @@ BEGIN
             RAISE EXCEPTION 'QPUSH bad segment: the count is below 1 or does not match the hashes' USING ERRCODE = 'invalid_parameter_value';
         END IF;
 
-        v_rows[i] := p.row_id;
         v_queue_ids[i] := v_queue;
         r_bases[i] := p.last_offset + 1;
         v_ends[i] := p.last_offset + p_msg_counts[i];
         -- created_at never decreases, even if the clock steps back. Without written_at, only the sidecar has the exact time.
         -- A partition that this call has created keeps its time, unless a wait since then would shorten the message's delay.
-        r_times[i] := CASE WHEN p.last_offset < 0 AND p.written_at > v_now - INTERVAL '20 milliseconds' THEN p.written_at
+        r_times[i] := CASE WHEN v_new[i] AND p.written_at > v_now - INTERVAL '20 milliseconds' THEN p.written_at
                            WHEN p.written_at >= p.last_write_at THEN greatest(v_now, p.written_at)
                            ELSE queen.log_next_created_at_v1(r_pids[i], p.last_offset, p.last_write_at, v_now) END;
+        v_rows[i] := CASE WHEN (v_new[i] AND r_times[i] = p.written_at) IS NOT TRUE THEN p.row_id END;
 
         IF queen.log_blob_key_id_v1(p_blobs[i]) IS NOT NULL THEN
             v_key_ids[i] := queen.log_blob_key_id_v1(p_blobs[i]);
@@ -244,21 +252,22 @@ BEGIN
 
     -- A locked row keeps its ctid. The indexed columns change as seldom as possible, so that the update is
     -- HOT. Blobs and hashes are read by position, because unnest would copy them.
-    WITH written AS (
+    WITH written AS MATERIALIZED (
+        SELECT u.i, CASE WHEN v_now < r_times[u.i] THEN v_now END AS clock_at FROM (SELECT generate_series(1, v_n)) AS u (i) WHERE r_bases[u.i] IS NOT NULL
+    ), partitions AS (
         UPDATE queen.log_partitions AS k
-        SET last_offset = v_ends[u.i], written_at = r_times[u.i],
-            oldest_live_at = CASE WHEN k.log_start > k.last_offset THEN r_times[u.i] ELSE k.oldest_live_at END,
-            oldest_txn_at = CASE WHEN k.txns_start > k.last_offset THEN r_times[u.i] ELSE k.oldest_txn_at END,
-            last_write_at = CASE WHEN r_times[u.i] > k.last_write_at + queen.log_write_lag_v1() THEN r_times[u.i] ELSE k.last_write_at END
-        FROM (SELECT generate_series(1, v_n)) AS u (i)
-        WHERE k.ctid = v_rows[u.i]
-        RETURNING u.i, k.id, r_bases[u.i] AS base, k.last_offset, k.written_at, CASE WHEN v_now < k.written_at THEN v_now END AS clock_at
+        SET last_offset = v_ends[w.i], written_at = r_times[w.i], writes = k.writes + 1, epoch = queen.log_epoch_v1(k.writes),
+            oldest_live_at = CASE WHEN k.log_start >= r_bases[w.i] THEN r_times[w.i] ELSE k.oldest_live_at END,
+            oldest_txn_at = CASE WHEN k.txns_start >= r_bases[w.i] THEN r_times[w.i] ELSE k.oldest_txn_at END,
+            last_write_at = CASE WHEN r_times[w.i] > k.last_write_at + queen.log_write_lag_v1() THEN r_times[w.i] ELSE k.last_write_at END
+        FROM written AS w
+        WHERE k.ctid = v_rows[w.i]
     ), segments AS (
         INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, clock_at, key_id, blob)
-        SELECT w.id, w.base, w.last_offset, w.written_at, w.clock_at, v_key_ids[w.i], p_blobs[w.i] FROM written AS w
+        SELECT r_pids[w.i], r_bases[w.i], v_ends[w.i], r_times[w.i], w.clock_at, v_key_ids[w.i], p_blobs[w.i] FROM written AS w
     ), sidecar AS (
         INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, clock_at, hashes)
-        SELECT w.id, w.base, w.last_offset, w.written_at, w.clock_at, p_hashes[w.i] FROM written AS w
+        SELECT r_pids[w.i], r_bases[w.i], v_ends[w.i], r_times[w.i], w.clock_at, p_hashes[w.i] FROM written AS w
     )
     INSERT INTO queen.log_writes (written_at, queue_ids, partition_ids, last_offsets)
     SELECT clock_timestamp(), v_queue_ids, r_pids, v_ends WHERE v_now IS NOT NULL;

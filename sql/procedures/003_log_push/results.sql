@@ -112,7 +112,7 @@ BEGIN
     v_pids := p_pids;
     v_distinct := queen.log_distinct_ids_v1(v_pids);
     IF NOT v_distinct THEN
-        v_pids := queen.log_resolve_partitions_v1(v_tenants, p_queues, p_partitions);
+        v_pids := queen.log_resolve_partitions_v2(v_tenants, p_queues, p_partitions);
         v_distinct := queen.log_distinct_ids_v1(v_pids);
     END IF;
     IF v_distinct THEN
@@ -179,10 +179,7 @@ BEGIN
         IF v_try = 2 THEN
             PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], ARRAY[p_partition]);
         END IF;
-        SELECT p.id INTO v_pid
-        FROM queen.queues AS q
-        JOIN queen.log_partitions AS p ON p.queue_id = q.id
-        WHERE q.tenant_id = p_tenant AND q.name = p_queue AND p.name = p_partition;
+        v_pid := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
     END LOOP;
     IF v_pid IS NULL THEN
         -- With valid names, only a concurrent deletion can cause this.

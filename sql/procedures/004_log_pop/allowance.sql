@@ -73,7 +73,7 @@ DECLARE
 BEGIN
     SELECT * INTO l FROM queen.log_limits AS x
     WHERE p_messages > 0 AND x.consumer_group = c.consumer_group
-      AND x.queue_id = (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = c.partition_id);
+      AND x.queue_id = (SELECT p.queue_id FROM queen.log_partition_of_v1(c.partition_id) AS p);
     FOR attempt IN 1 .. 25 LOOP
         v_refund := queen.rate_interval_v1(p_messages, l.rate) - GREATEST(clock_timestamp() - c.lease_acquired_at, interval '0');
         EXIT WHEN (v_refund > interval '0') IS NOT TRUE;

@@ -35,8 +35,8 @@ CREATE OR REPLACE FUNCTION queen.log_find_partition_v1(p_pid UUID, p_queue_id UU
 RETURNS TABLE (id UUID, name TEXT, last_offset BIGINT, log_start BIGINT, queue_id UUID)
 LANGUAGE sql STABLE
 AS $$
-    SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partitions AS x
-    WHERE x.id = p_pid AND (p_name IS NULL OR x.name = p_name AND x.queue_id = p_queue_id)
+    SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partition_of_v1(p_pid) AS x
+    WHERE p_name IS NULL OR x.name = p_name AND x.queue_id = p_queue_id
     UNION ALL
     SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partition_named_v1(p_queue_id, p_name) AS x
     LIMIT 1
@@ -126,15 +126,15 @@ BEGIN
             PERFORM queen.require_visible_rows_v1();
         END IF;
         UPDATE queen.log_consumers AS l SET committed = p_last_offset, gaps = queen.log_gaps_after_v1(l.gaps, l.committed, p_last_offset + 1)
-        WHERE l.partition_id = p_pid AND l.consumer_group = p_group AND NOT EXISTS (SELECT FROM queen.log_segments AS s WHERE s.partition_id = p_pid);
+        WHERE l.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pid, p_group) AS n) AND NOT EXISTS (SELECT FROM queen.log_segments AS s WHERE s.partition_id = p_pid);
         RETURN;
     ELSIF v_only_for <> p_group THEN
         -- The cursor moves first, because acks take a lease to cover all offsets after it. See 005_log_ack/ack.sql for the lock.
-        PERFORM FROM queen.log_partitions AS p WHERE p.id = p_pid FOR KEY SHARE SKIP LOCKED;
+        PERFORM FROM queen.log_partitions AS p WHERE queen.log_is_partition_v1(p, p_pid) ORDER BY p.epoch DESC LIMIT 1 FOR KEY SHARE SKIP LOCKED;
         r_check := CASE WHEN FOUND THEN 'updated' ELSE 'locked' END;
         UPDATE queen.log_consumers AS l SET committed = queen.log_step_over_v1(p_pid, p_group, r_first) - 1,
             gaps = queen.log_gaps_after_v1(l.gaps, l.committed, r_first)
-        WHERE l.partition_id = p_pid AND l.consumer_group = p_group AND r_check = 'updated';
+        WHERE l.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pid, p_group) AS n) AND r_check = 'updated';
         RETURN NEXT;
         RETURN;
     END IF;

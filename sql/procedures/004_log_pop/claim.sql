@@ -37,7 +37,7 @@ BEGIN
             SELECT x.ctid, x.committed + 1 AS next, queen.log_next_attempt_v1(x.attempt_offset, x.attempt_count, x.committed + 1, p_auto_ack) AS attempt,
                    x.worker_id IS NULL AND x.batch_retry_count = 0 AND (GREATEST(x.suspect_end, x.given_up_offset) > x.committed) IS NOT TRUE AS ordinary
             FROM queen.log_consumers AS x
-            WHERE x.partition_id = p.id AND x.consumer_group = p_group AND x.committed < p.last_offset
+            WHERE x.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p.id, p_group) AS n) AND x.committed < p.last_offset
               AND (p.queue_id = v_ordinary AND x.worker_id IS NULL AND x.retry_at IS NULL AND x.halted_offset IS NULL
                    OR queen.log_claimable_v1(q, p.queue_id, p.name, p.last_offset, x, p_skip_window, p_now))
             FOR UPDATE SKIP LOCKED) AS c ON TRUE
@@ -91,7 +91,7 @@ BEGIN
             retry_at = NULL, failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL, conflated = NULL,
             alone = NULL, concurrent = p_concurrent, worker_name = NULL,
             superseded = queen.log_supersede_v1(c.superseded, c.worker_id), limited_until = p_limited[i],
-            gaps = queen.log_gaps_after_v1(c.gaps, c.committed, p_first[i])
+            gaps = queen.log_gaps_after_v1(c.gaps, c.committed, p_first[i]), writes = c.writes + 1, epoch = queen.log_epoch_v1(c.writes)
         FROM (SELECT generate_subscripts(p_cursors, 1)) AS u (i)
         WHERE c.ctid = p_cursors[i];
     ELSE
@@ -104,7 +104,7 @@ BEGIN
             retry_at = NULL, failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL, conflated = p_conflated[i],
             alone = p_apart AND p_taken[i] = 1 AND NOT p_concurrent, concurrent = p_concurrent, worker_name = NULLIF(p_worker_name, ''),
             superseded = queen.log_supersede_v1(c.superseded, c.worker_id), limited_until = p_limited[i],
-            gaps = queen.log_gaps_after_v1(c.gaps, c.committed, p_first[i])
+            gaps = queen.log_gaps_after_v1(c.gaps, c.committed, p_first[i]), writes = c.writes + 1, epoch = queen.log_epoch_v1(c.writes)
         FROM (SELECT generate_subscripts(p_cursors, 1)) AS u (i)
         WHERE c.ctid = p_cursors[i];
     END IF;

@@ -61,7 +61,7 @@ BEGIN
         FROM generate_series(1, p_examined) AS i
         LEFT JOIN LATERAL queen.log_candidate_v1(p_pids[i], p_queue_id, p_names[i]) AS p ON TRUE
         LEFT JOIN LATERAL (
-            SELECT k AS cursor FROM queen.log_consumers AS k WHERE k.partition_id = p.id AND k.consumer_group = p_group OFFSET 0) AS c ON TRUE
+            SELECT k AS cursor FROM queen.log_consumer_of_v1(p.id, p_group) AS k) AS c ON TRUE
         WHERE i <> ALL (p_served)
         OFFSET 0) AS x;
 END
@@ -92,7 +92,7 @@ BEGIN
     FROM unnest(p_pids) AS x (pid)
     CROSS JOIN LATERAL queen.log_candidate_v1(x.pid, NULL, NULL) AS p
     LEFT JOIN LATERAL (
-        SELECT k AS cursor FROM queen.log_consumers AS k WHERE k.partition_id = p.id AND k.consumer_group = p_group OFFSET 0) AS c ON TRUE;
+        SELECT k AS cursor FROM queen.log_consumer_of_v1(p.id, p_group) AS k) AS c ON TRUE;
     RETURN CASE WHEN v_due <= v_now THEN '{"contended": true}'
                 WHEN isfinite(v_due) THEN jsonb_build_object('dueUs', queen.log_micros_until_v1(v_due, v_now))
                 ELSE '{}' END;

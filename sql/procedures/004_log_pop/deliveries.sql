@@ -36,7 +36,8 @@ BEGIN
     IF c.given_up_offset > c.committed THEN
         RETURN 'given up';
     END IF;
-    SELECT p.queue_id, p.log_start INTO v_queue, v_start FROM queen.log_partitions AS p WHERE p.id = p_pid FOR KEY SHARE SKIP LOCKED;
+    SELECT p.queue_id, p.log_start INTO v_queue, v_start
+    FROM queen.log_partitions AS p WHERE queen.log_is_partition_v1(p, p_pid) ORDER BY p.epoch DESC LIMIT 1 FOR KEY SHARE SKIP LOCKED;
     IF NOT FOUND THEN
         RETURN 'locked';
     END IF;
@@ -80,7 +81,7 @@ BEGIN
         failed_at = c.failed_at, failed_attempts = c.failed_attempts, last_error = c.last_error, sealed_error = c.sealed_error,
         halted_offset = c.halted_offset, given_up_offset = c.given_up_offset,
         committed = c.committed, skipped = c.skipped, total_consumed = c.total_consumed, batch_retry_count = c.batch_retry_count
-    WHERE l.partition_id = p_pid AND l.consumer_group = p_group;
+    WHERE l.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pid, p_group) AS n);
     RETURN 'updated';
 END
 $$;

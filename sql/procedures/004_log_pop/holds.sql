@@ -132,7 +132,7 @@ BEGIN
     v_end := LEAST(
         (SELECT c.retry_at FROM queen.log_consumers AS c
          WHERE c.consumer_group = p_group AND c.retry_at > p_now AND c.retry_at <= v_limit
-           AND (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = c.partition_id) = ANY (p_queue_ids)
+           AND (SELECT p.queue_id FROM queen.log_partition_of_v1(c.partition_id) AS p) = ANY (p_queue_ids)
          ORDER BY c.retry_at LIMIT 1),
         (SELECT min(z.paused_until) FROM queen.log_pauses AS z
          WHERE z.queue_id = ANY (p_queue_ids) AND z.consumer_group = p_group AND z.paused_until > p_now AND z.paused_until <= v_limit));

@@ -115,9 +115,9 @@ BEGIN
         FROM (
             SELECT u.pid FROM (SELECT unnest(written.pids), unnest(written.offsets)) AS u (pid, last_offset)
             WHERE u.last_offset > COALESCE((
-                SELECT k.committed FROM queen.log_consumers AS k WHERE k.partition_id = u.pid AND k.consumer_group = p_groups[r.ord]), -1)
+                SELECT k.committed FROM queen.log_consumer_of_v1(u.pid, p_groups[r.ord]) AS k), -1)
             OFFSET 0) AS pending
-        CROSS JOIN LATERAL (SELECT k.id, k.name FROM queen.log_partitions AS k WHERE k.id = pending.pid OFFSET 0) AS p
+        CROSS JOIN LATERAL queen.log_partition_of_v1(pending.pid) AS p
         LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_groups[r.ord]) AS c ON TRUE
         WHERE (z.r_until > v_limit) IS NOT TRUE
           AND (queen.log_held_until_v2(q.id, z.r_some, p_groups[r.ord], p.name, c) > v_limit) IS NOT TRUE
@@ -176,7 +176,7 @@ BEGIN
             SELECT x.partition_id, x.retry_at FROM queen.log_consumers AS x
             WHERE x.consumer_group = g.name AND x.retry_at >= v_now - make_interval(secs => p_seconds)
               AND x.retry_at <= v_now + make_interval(secs => LEAST(p_ahead, 2)) OFFSET 0) AS c
-        CROSS JOIN LATERAL (SELECT x.queue_id, x.name FROM queen.log_partitions AS x WHERE x.id = c.partition_id OFFSET 0) AS p
+        CROSS JOIN LATERAL queen.log_partition_of_v1(c.partition_id) AS p
     ), named AS (
         SELECT d.list_no, d.name FROM unnest(p_doubt_rings, p_doubt_names) AS d (list_no, name)
         UNION ALL

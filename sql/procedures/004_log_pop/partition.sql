@@ -11,13 +11,15 @@ LANGUAGE plpgsql VOLATILE
 SET enable_seqscan = off
 AS $$
 BEGIN
-    PERFORM FROM queen.log_partitions AS p
-    JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-    WHERE p.id = p_pid AND c.created_at < now() - INTERVAL '1 hour'
+    IF NOT EXISTS (SELECT FROM queen.log_consumer_of_v1(p_pid, p_group) AS c WHERE c.created_at < now() - INTERVAL '1 hour') THEN
+        RETURN;
+    END IF;
+    PERFORM FROM queen.log_partitions AS p, queen.log_consumers AS c
+    WHERE queen.log_is_partition_v1(p, p_pid) AND queen.log_is_cursor_v1(c, p_pid, p_group)
     FOR KEY SHARE OF p SKIP LOCKED FOR UPDATE OF c SKIP LOCKED;
     IF FOUND THEN
         PERFORM queen.require_active_partitions_v1(ARRAY[p_pid]);
-        UPDATE queen.log_consumers AS c SET created_at = now() WHERE c.partition_id = p_pid AND c.consumer_group = p_group;
+        UPDATE queen.log_consumers AS c SET created_at = now() WHERE c.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pid, p_group) AS n);
     END IF;
 END
 $$;

@@ -38,7 +38,7 @@ BEGIN
         RETURN;
     END IF;
     RETURN QUERY
-    SELECT q.tenant_id, q.name::text, ARRAY(SELECT (SELECT p.name::text FROM queen.log_partitions AS p WHERE p.id = u.pid) FROM unnest(c.pids) AS u (pid))
+    SELECT q.tenant_id, q.name::text, ARRAY(SELECT (SELECT p.name::text FROM queen.log_partition_of_v1(u.pid) AS p) FROM unnest(c.pids) AS u (pid))
     FROM (
         SELECT e.queue_id, array_agg(e.pid) FILTER (WHERE e.n <= p_names AND e.pid IS NOT NULL) AS pids
         FROM (
@@ -72,7 +72,7 @@ BEGIN
     )
     SELECT q.tenant_id, q.name::text
     FROM (
-        SELECT DISTINCT (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = c.partition_id)
+        SELECT DISTINCT (SELECT p.queue_id FROM queen.log_partition_of_v1(c.partition_id) AS p)
         FROM groups AS g
         CROSS JOIN LATERAL (
             SELECT x.partition_id FROM queen.log_consumers AS x
@@ -99,7 +99,7 @@ BEGIN
         CROSS JOIN LATERAL (
             SELECT FROM (SELECT k.id, k.last_offset, row_number() OVER () AS n FROM queen.log_partitions AS k WHERE k.queue_id = q.id) AS p
             WHERE p.n > p_partitions
-               OR p.last_offset > COALESCE((SELECT c.committed FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND c.consumer_group = r.grp), -1)
+               OR p.last_offset > COALESCE((SELECT c.committed FROM queen.log_consumer_of_v1(p.id, r.grp) AS c), -1)
             LIMIT 1) AS found);
 END
 $$;

@@ -86,16 +86,7 @@ RETURNS UUID
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-    RETURN (SELECT p.id FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id
-            WHERE q.tenant_id = p_tenant AND q.name = p_queue AND p.name = p_partition);
+    RETURN (SELECT p.id FROM queen.queues AS q CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, p_partition) AS p
+            WHERE q.tenant_id = p_tenant AND q.name = p_queue);
 END
-$$;
-
--- Returns the cursor of a group in a partition, for lateral joins. It uses the primary key under any
--- statistics, whereas a plain join may read all cursors of the group.
-CREATE OR REPLACE FUNCTION queen.log_consumer_of_v1(p_pid UUID, p_group TEXT)
-RETURNS SETOF queen.log_consumers
-LANGUAGE sql STABLE
-AS $$
-    SELECT c.* FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group OFFSET 0
 $$;

@@ -81,8 +81,8 @@ BEGIN
         SELECT c.partition_id IS NULL OR p.last_offset > GREATEST(c.committed, p.log_start - 1)
                AND (queen.log_held_until_v2(q.id, q.has_pauses OR q.has_limits, p_group, p.name, c) > statement_timestamp()) IS NOT TRUE
         FROM queen.queues AS q
-        JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.name = p_partition
-        LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+        CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, p_partition) AS p
+        LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
         WHERE q.tenant_id = p_tenant AND q.name = p_queue), TRUE);
 END
 $$;

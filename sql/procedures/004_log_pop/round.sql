@@ -8,9 +8,74 @@
 -- Locks: that of register_writer_v1, and log_consumers rows FOR UPDATE SKIP LOCKED. A cursor that the transaction has
 -- already updated also needs its partition row FOR KEY SHARE, which lock_timeout bounds.
 
+-- The next three functions are the rule. They are inlined into both statements of log_pop_round_v2.
+
+-- Returns a request's queue, unless that, the group or the tenant is not ordinary.
+CREATE OR REPLACE FUNCTION queen.log_round_queue_v1(p_tenant UUID, p_queue TEXT, p_group TEXT)
+RETURNS TABLE (id UUID, lease_time INTEGER)
+LANGUAGE sql STABLE
+AS $$
+    SELECT k.id, k.lease_time FROM queen.queues AS k
+    WHERE k.tenant_id = p_tenant AND k.name = p_queue AND (GREATEST(k.delayed_processing, k.window_buffer) > 0) IS NOT TRUE
+      AND (NOT (k.has_pauses OR k.has_limits) OR NOT queen.log_paused_or_limited_v1(k.id, p_group))
+      AND (SELECT NOT m.conflation FROM queen.consumer_groups_metadata AS m
+           WHERE m.tenant_id = k.tenant_id AND m.consumer_group = p_group AND m.queue_id = k.id AND m.partition_name = '')
+      AND (SELECT TRUE FROM queen.suspended_tenants AS s WHERE s.tenant_id = k.tenant_id) IS NULL
+    OFFSET 0
+$$;
+
+-- Describes a cursor, which it finds as log_cursor_row_v1 does. until is the end of its lease, and special means that it is not ordinary.
+CREATE OR REPLACE FUNCTION queen.log_round_cursor_v1(p_pid UUID, p_group TEXT, p_auto_ack BOOLEAN, p_now TIMESTAMPTZ)
+RETURNS TABLE (row_id TID, next BIGINT, until TIMESTAMPTZ, attempt INTEGER, special BOOLEAN)
+LANGUAGE sql STABLE
+AS $$
+    SELECT k.ctid, k.committed + 1, CASE WHEN k.worker_id IS NOT NULL THEN COALESCE(k.lease_expires_at, p_now) END,
+           queen.log_next_attempt_v1(k.attempt_offset, k.attempt_count, k.committed + 1, p_auto_ack),
+           CASE WHEN k.worker_id IS NOT NULL THEN (k.lease_expires_at > p_now) IS NOT TRUE
+                ELSE k.batch_retry_count > 0 OR (GREATEST(k.suspect_end, k.given_up_offset) > k.committed) IS TRUE END
+           OR k.retry_at IS NOT NULL OR k.halted_offset IS NOT NULL
+    FROM queen.log_consumers AS k
+    WHERE queen.log_key_v1(k.partition_id, k.consumer_group) = queen.log_key_v1(p_pid, p_group)
+      AND CASE WHEN k.partition_id = p_pid AND k.consumer_group = p_group THEN TRUE END
+    ORDER BY k.epoch DESC LIMIT 1
+$$;
+
+-- Returns the columns of a cursor from which a request takes p_take messages. p_apart means that it takes from no other.
+CREATE OR REPLACE FUNCTION queen.log_round_lease_v1(
+    l queen.log_consumers, p_take INTEGER, p_attempt INTEGER, p_apart BOOLEAN, p_queue_seconds INTEGER,
+    p_seconds INTEGER, p_worker TEXT, p_worker_name TEXT, p_concurrent BOOLEAN, p_auto_ack BOOLEAN, p_now TIMESTAMPTZ)
+RETURNS TABLE (
+    committed BIGINT, total_consumed BIGINT, worker_id TEXT, batch_end BIGINT, delivered_end BIGINT, lease_acquired_at TIMESTAMPTZ,
+    lease_expires_at TIMESTAMPTZ, attempt_offset BIGINT, attempt_count INTEGER, expiries INTEGER, first_expiry_at TIMESTAMPTZ,
+    alone BOOLEAN, concurrent BOOLEAN, worker_name TEXT, auto_acked BIGINT[], writes BIGINT, epoch BIGINT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE WHEN p_auto_ack THEN l.committed + p_take ELSE l.committed END,
+           CASE WHEN p_auto_ack THEN l.total_consumed + p_take ELSE l.total_consumed END,
+           CASE WHEN NOT p_auto_ack THEN p_worker END,
+           CASE WHEN NOT p_auto_ack THEN l.committed + p_take END,
+           GREATEST(l.delivered_end, CASE WHEN NOT p_auto_ack THEN l.committed + p_take END),
+           CASE WHEN NOT p_auto_ack THEN p_now END,
+           CASE WHEN NOT p_auto_ack THEN p_now + make_interval(secs =>
+               CASE WHEN p_seconds > 0 THEN p_seconds WHEN p_queue_seconds > 0 THEN p_queue_seconds ELSE 60 END) END,
+           CASE WHEN p_auto_ack THEN l.attempt_offset ELSE l.committed + 1 END,
+           CASE WHEN p_auto_ack THEN l.attempt_count ELSE p_attempt END,
+           CASE WHEN p_attempt > 1 THEN l.expiries END,
+           CASE WHEN p_attempt > 1 THEN l.first_expiry_at END,
+           CASE WHEN NOT p_auto_ack THEN p_apart AND p_take = 1 AND NOT p_concurrent END,
+           p_concurrent,
+           CASE WHEN NOT p_auto_ack THEN NULLIF(p_worker_name, '') END,
+           CASE WHEN p_auto_ack THEN ARRAY[hashtextextended(p_worker, 0), l.committed + 1, l.committed + p_take] END,
+           l.writes + 1, queen.log_epoch_v1(l.writes)
+$$;
+
 -- A request is one element of each of p_tenants to p_ends, and of p_worker_names. Its candidates follow those of the request before, up to
 -- the position in p_ends. They are as in log_claim_v2, and a group has each at most once. p_known_* name the
 -- segment of a candidate that the caller has cached, whose blob is left out.
+--
+-- A caller passes p_stored_* only if every request leases one candidate, to which the transaction has pushed. They have the
+-- number of messages and the size of each such segment. A request whose group has consumed all before it then gets that
+-- segment without its blob, from a statement that reads no segments and is cheap to start.
 --
 -- The rows of a request are in the order of its candidates, and end when one of its limits is reached. r_state is:
 --   took     the row is a slice of a segment, as in log_claim_v2
@@ -35,7 +100,9 @@ CREATE OR REPLACE FUNCTION queen.log_pop_round_v2(
     p_names          TEXT[],
     p_known_bases    BIGINT[],
     p_known_times    TIMESTAMPTZ[],
-    p_worker_names   TEXT[] DEFAULT NULL
+    p_worker_names   TEXT[] DEFAULT NULL,
+    p_stored_counts  INTEGER[] DEFAULT NULL,
+    p_stored_bytes   INTEGER[] DEFAULT NULL
 )
 RETURNS TABLE (r_ord INTEGER, r_state TEXT, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGER,
                r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_at TIMESTAMPTZ, r_blob BYTEA)
@@ -54,41 +121,60 @@ DECLARE
     c_overhead CONSTANT INTEGER := 512; -- what a response adds to a message, in bytes
     v_admitted BOOLEAN := queen.register_writer_v1();
     v_now      TIMESTAMPTZ := clock_timestamp();
+    v_served   BOOLEAN[]; -- by request
+    v_left     INTEGER := cardinality(p_tenants);
 BEGIN
+    IF p_stored_counts IS NOT NULL AND FALSE = ALL (p_auto_ack) THEN
+        FOR r_ord, r_state, r_pid, r_last_offset, r_attempt, r_base, r_start_idx, r_take, r_msg_count, r_at IN
+            UPDATE queen.log_consumers AS l
+            SET (committed, total_consumed, worker_id, batch_end, delivered_end, lease_acquired_at, lease_expires_at, attempt_offset, attempt_count,
+                 expiries, first_expiry_at, alone, concurrent, worker_name, auto_acked, writes, epoch) = (
+                    SELECT * FROM queen.log_round_lease_v1(l, s.take, s.attempt, TRUE, s.lease_time,
+                        p_lease_seconds[s.n], p_workers[s.n], p_worker_names[s.n], p_concurrent[s.n], FALSE, v_now)),
+                failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL, conflated = NULL
+            FROM (
+                SELECT r.n, q.lease_time, p.*, c.row_id, c.next, c.attempt, LEAST(p_stored_counts[r.n], p_budgets[r.n]) AS take
+                FROM (SELECT generate_subscripts(p_tenants, 1)) AS r (n)
+                CROSS JOIN LATERAL queen.log_round_queue_v1(p_tenants[r.n], p_queues[r.n], p_groups[r.n]) AS q
+                CROSS JOIN LATERAL queen.log_partition_pushed_v1(q.id, p_names[r.n]) AS p
+                CROSS JOIN LATERAL queen.log_round_cursor_v1(p.id, p_groups[r.n], FALSE, v_now) AS c
+                WHERE NOT c.special AND c.until IS NULL AND c.next + p_stored_counts[r.n] = p.last_offset + 1
+                  AND p_stored_bytes[r.n] + c_overhead * p_stored_counts[r.n] <= p_max_bytes[r.n]) AS s
+            CROSS JOIN LATERAL (SELECT k.ctid FROM queen.log_consumers AS k WHERE k.ctid = s.row_id FOR UPDATE SKIP LOCKED) AS locked
+            WHERE l.ctid = locked.ctid
+            RETURNING s.n, 'took', s.id, s.last_offset, s.attempt, s.next, 0, s.take, p_stored_counts[s.n], s.written_at
+        LOOP
+            RETURN NEXT;
+            v_served[r_ord] := TRUE;
+            v_left := v_left - 1;
+        END LOOP;
+        IF v_left = 0 THEN
+            RETURN;
+        END IF;
+    END IF;
+
     -- Cursors are read without a lock, so that only those within the limits are locked. One that has changed
     -- meanwhile has another ctid, and counts as locked.
     RETURN QUERY
     WITH slices AS MATERIALIZED (
         SELECT r.n, q.lease_time, x.*
-        FROM (SELECT generate_subscripts(p_tenants, 1)) AS r (n)
+        FROM (SELECT u.n FROM (SELECT generate_subscripts(p_tenants, 1)) AS u (n) WHERE v_served[u.n] IS NULL OFFSET 0) AS r
+        CROSS JOIN LATERAL queen.log_round_queue_v1(p_tenants[r.n], p_queues[r.n], p_groups[r.n]) AS q
         CROSS JOIN LATERAL (
-            SELECT k.id, k.lease_time FROM queen.queues AS k
-            WHERE k.tenant_id = p_tenants[r.n] AND k.name = p_queues[r.n] AND (GREATEST(k.delayed_processing, k.window_buffer) > 0) IS NOT TRUE
-              AND (NOT (k.has_pauses OR k.has_limits) OR NOT queen.log_paused_or_limited_v1(k.id, p_groups[r.n]))
-              AND (SELECT NOT m.conflation FROM queen.consumer_groups_metadata AS m
-                   WHERE m.tenant_id = k.tenant_id AND m.consumer_group = p_groups[r.n] AND m.queue_id = k.id AND m.partition_name = '')
-              AND (SELECT TRUE FROM queen.suspended_tenants AS s WHERE s.tenant_id = k.tenant_id) IS NULL
-            OFFSET 0) AS q
-        CROSS JOIN LATERAL (
-            SELECT b.i, b.id, b.last_offset, b.ctid, b.next, b.attempt, b.until, b.take, g.base_offset, g.count, g.slice, g.created_at, g.blob,
+            SELECT b.i, b.id, b.last_offset, b.row_id, b.next, b.attempt, b.until, b.take, g.base_offset, g.count, g.slice, g.created_at, g.blob,
                    count(*) FILTER (WHERE g.base_offset <= b.next) OVER request = 1 AS apart,
                    -- The slices fall short if there are too many, retention has deleted one, or one lacks its key or is for one group.
                    sum(b.take) FILTER (WHERE (g.base_offset > b.next) IS NOT TRUE) OVER request > COALESCE(sum(g.slice) OVER request, 0)
                    OR bool_or(b.special) OVER request OR COALESCE(sum(g.bytes) OVER request, 0) > p_max_bytes[r.n] AS declined
             FROM (
-                SELECT u.i, p.id, p.last_offset, c.ctid, c.next, c.attempt, c.until, p.id IS NOT NULL AND c.special IS NOT FALSE AS special,
+                SELECT u.i, p.id, p.last_offset, c.row_id, c.next, c.attempt, c.until, p.id IS NOT NULL AND c.special IS NOT FALSE AS special,
                        LEAST(COALESCE(c.pending, 0), p_budgets[r.n] - COALESCE(sum(c.pending) OVER earlier, 0))::int AS take,
                        COALESCE(sum(c.pending) OVER earlier, 0) < p_budgets[r.n] AND count(NULLIF(c.pending, 0)) OVER earlier < p_max_partitions[r.n] AS reached
                 FROM (SELECT generate_series(COALESCE(p_ends[r.n - 1], 0) + 1, p_ends[r.n])) AS u (i)
                 LEFT JOIN LATERAL queen.log_find_partition_v1(p_pids[u.i], q.id, p_names[u.i]) AS p ON TRUE
                 LEFT JOIN LATERAL (
-                    SELECT k.ctid, k.committed + 1 AS next, CASE WHEN k.worker_id IS NOT NULL THEN k.lease_expires_at END AS until,
-                           queen.log_next_attempt_v1(k.attempt_offset, k.attempt_count, k.committed + 1, p_auto_ack[r.n]) AS attempt,
-                           CASE WHEN k.worker_id IS NULL THEN LEAST(GREATEST(p.last_offset - k.committed, 0), p_budgets[r.n]) ELSE 0 END::int AS pending,
-                           CASE WHEN k.worker_id IS NOT NULL THEN (k.lease_expires_at > v_now) IS NOT TRUE
-                                ELSE k.batch_retry_count > 0 OR (GREATEST(k.suspect_end, k.given_up_offset) > k.committed) IS TRUE END
-                           OR k.retry_at IS NOT NULL OR k.halted_offset IS NOT NULL AS special
-                    FROM queen.log_consumers AS k WHERE k.partition_id = p.id AND k.consumer_group = p_groups[r.n] OFFSET 0) AS c ON TRUE
+                    SELECT k.*, CASE WHEN k.until IS NULL THEN LEAST(GREATEST(p.last_offset + 1 - k.next, 0), p_budgets[r.n]) ELSE 0 END::int AS pending
+                    FROM queen.log_round_cursor_v1(p.id, p_groups[r.n], p_auto_ack[r.n], v_now) AS k OFFSET 0) AS c ON TRUE
                 WINDOW earlier AS (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING)) AS b
             LEFT JOIN LATERAL (
                 SELECT s.base_offset, s.count, s.slice, s.created_at, s.blob,
@@ -109,23 +195,13 @@ BEGIN
             WINDOW request AS ()) AS x
     ), leased AS (
         UPDATE queen.log_consumers AS l
-        SET committed = CASE WHEN p_auto_ack[s.n] THEN l.committed + s.take ELSE l.committed END,
-            total_consumed = CASE WHEN p_auto_ack[s.n] THEN l.total_consumed + s.take ELSE l.total_consumed END,
-            worker_id = CASE WHEN NOT p_auto_ack[s.n] THEN p_workers[s.n] END,
-            batch_end = CASE WHEN NOT p_auto_ack[s.n] THEN l.committed + s.take END,
-            delivered_end = GREATEST(l.delivered_end, CASE WHEN NOT p_auto_ack[s.n] THEN l.committed + s.take END),
-            lease_acquired_at = CASE WHEN NOT p_auto_ack[s.n] THEN v_now END,
-            lease_expires_at = CASE WHEN NOT p_auto_ack[s.n] THEN v_now + make_interval(secs =>
-                CASE WHEN p_lease_seconds[s.n] > 0 THEN p_lease_seconds[s.n] WHEN s.lease_time > 0 THEN s.lease_time ELSE 60 END) END,
-            attempt_offset = CASE WHEN p_auto_ack[s.n] THEN l.attempt_offset ELSE s.next END,
-            attempt_count = CASE WHEN p_auto_ack[s.n] THEN l.attempt_count ELSE s.attempt END,
-            expiries = CASE WHEN s.attempt > 1 THEN l.expiries END, first_expiry_at = CASE WHEN s.attempt > 1 THEN l.first_expiry_at END,
-            alone = CASE WHEN NOT p_auto_ack[s.n] THEN s.apart AND s.take = 1 AND NOT p_concurrent[s.n] END, concurrent = p_concurrent[s.n],
-            worker_name = CASE WHEN NOT p_auto_ack[s.n] THEN NULLIF(p_worker_names[s.n], '') END,
-            auto_acked = CASE WHEN p_auto_ack[s.n] THEN ARRAY[hashtextextended(p_workers[s.n], 0), s.next, l.committed + s.take] END,
+        SET (committed, total_consumed, worker_id, batch_end, delivered_end, lease_acquired_at, lease_expires_at, attempt_offset, attempt_count,
+             expiries, first_expiry_at, alone, concurrent, worker_name, auto_acked, writes, epoch) = (
+                SELECT * FROM queen.log_round_lease_v1(l, s.take, s.attempt, s.apart, s.lease_time,
+                    p_lease_seconds[s.n], p_workers[s.n], p_worker_names[s.n], p_concurrent[s.n], p_auto_ack[s.n], v_now)),
             failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL, conflated = NULL
         FROM slices AS s
-        CROSS JOIN LATERAL (SELECT k.ctid FROM queen.log_consumers AS k WHERE k.ctid = s.ctid FOR UPDATE SKIP LOCKED) AS locked
+        CROSS JOIN LATERAL (SELECT k.ctid FROM queen.log_consumers AS k WHERE k.ctid = s.row_id FOR UPDATE SKIP LOCKED) AS locked
         WHERE NOT s.declined AND s.base_offset <= s.next AND l.ctid = locked.ctid
         RETURNING s.i
     )

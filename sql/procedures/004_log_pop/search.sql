@@ -27,7 +27,7 @@ DECLARE
 BEGIN
     FOR r_ord, r_pid, r_last_offset, r_attempt, r_base, r_start_idx, r_take, r_msg_count, r_created_at, r_blob, v_given_up, r_report IN
         SELECT * FROM queen.log_claim_v2(
-            (SELECT q FROM queen.queues AS q WHERE q.id = (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = p_pids[1])),
+            (SELECT q FROM queen.queues AS q WHERE q.id = (SELECT p.queue_id FROM queen.log_partition_of_v1(p_pids[1]) AS p)),
             p_group, p_pids, NULL, FALSE, p_worker, p_concurrent, p_budget, p_max_bytes, p_lease_seconds, p_auto_ack, p_max_partitions,
             p_sub_mode, p_sub_from, p_conflate, p_asked, p_known_pids, p_known_bases, p_known_times, p_max_stored, p_worker_name)
     LOOP
@@ -35,7 +35,7 @@ BEGIN
         IF r_pid IS DISTINCT FROM v_named THEN
             SELECT COALESCE(r_report, '{}') || jsonb_build_object(
                        'partition', p.name, 'queue', (SELECT q.name FROM queen.queues AS q WHERE q.id = p.queue_id))
-            INTO r_report FROM queen.log_partitions AS p WHERE p.id = r_pid;
+            INTO r_report FROM queen.log_partition_of_v1(r_pid) AS p;
             v_named := r_pid;
         ELSE
             r_report := NULL;

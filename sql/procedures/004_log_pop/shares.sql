@@ -20,7 +20,7 @@ BEGIN
     RETURN ARRAY(
         SELECT u.pid
         FROM unnest(p_pids) WITH ORDINALITY AS u (pid, ord)
-        CROSS JOIN LATERAL (SELECT p.name FROM queen.log_partitions AS p WHERE p.id = u.pid OFFSET 0) AS p
+        CROSS JOIN LATERAL queen.log_partition_of_v1(u.pid) AS p
         CROSS JOIN LATERAL queen.log_share_v1(q.fairness_separator, q.fairness_weights, p.name) AS s
         ORDER BY row_number() OVER (PARTITION BY s.r_share ORDER BY u.ord) / s.r_weight, u.ord
         LIMIT p_size);

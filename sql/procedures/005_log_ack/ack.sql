@@ -61,8 +61,8 @@ BEGIN
 
     SELECT * INTO c
     FROM queen.log_consumers AS l
-    WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group AND NOT queen.log_partition_deleted_v1(p_partition_id)
-    FOR UPDATE;
+    WHERE queen.log_is_cursor_v1(l, p_partition_id, p_group) AND NOT queen.log_partition_deleted_v1(p_partition_id)
+    ORDER BY l.epoch DESC LIMIT 1 FOR UPDATE;
     IF FOUND AND v_upto IS NOT NULL AND queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at) IS NULL THEN
         IF c.batch_end IS NULL THEN
             RETURN queen.log_ack_rejection_v1('not_leased', 'no leased batch');

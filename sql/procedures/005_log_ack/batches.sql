@@ -11,8 +11,8 @@ LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
     RETURN EXISTS (
-        SELECT FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id
-        WHERE p.id = p_pid AND q.tenant_id <> queen.deleted_tenant_v1()
+        SELECT FROM queen.log_partition_of_v1(p_pid) AS p JOIN queen.queues AS q ON q.id = p.queue_id
+        WHERE q.tenant_id <> queen.deleted_tenant_v1()
           AND NOT EXISTS (SELECT FROM queen.suspended_tenants AS s WHERE s.tenant_id = q.tenant_id));
 END
 $$;
@@ -77,7 +77,7 @@ BEGIN
     CROSS JOIN LATERAL (
         SELECT c.ctid, CASE WHEN c.conflated THEN c.batch_end - c.committed - 1 END AS skipped
         FROM queen.log_consumers AS c
-        WHERE c.partition_id = p_pids[u.ord] AND c.consumer_group = p_groups[u.ord]
+        WHERE c.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pids[u.ord], p_groups[u.ord]) AS n)
           AND (c.worker_id = p_workers[u.ord] AND c.lease_expires_at >= clock_timestamp() OR p_workers[u.ord] = '')
           AND CASE WHEN p_hashes[u.ord] IS NULL THEN c.batch_end = p_ends[u.ord] AND c.committed < c.attempt_offset
                    ELSE c.conflated IS NOT TRUE AND p_ends[u.ord] IN (0, c.batch_end)

@@ -156,9 +156,7 @@ BEGIN
             END IF;
             v_retries := COALESCE((v_counts ->> v_signal_off::TEXT)::INT, 0);
             SELECT q AS queue, p.name INTO f
-            FROM queen.log_partitions AS p
-            JOIN queen.queues AS q ON q.id = p.queue_id
-            WHERE p.id = c.partition_id;
+            FROM queen.log_partition_of_v1(c.partition_id) AS p JOIN queen.queues AS q ON q.id = p.queue_id;
             v_queue := queen.log_group_options_v1(f.queue, c.consumer_group);
             v_partition := f.name;
         END IF;
@@ -255,8 +253,9 @@ BEGIN
             attempt_offset = CASE WHEN v_action <> 'complete' THEN c.attempt_offset END,
             attempt_count = CASE WHEN v_action <> 'complete' THEN c.attempt_count ELSE 0 END,
             retry_at = c.retry_at, halted_offset = c.halted_offset, failed_offset = c.failed_offset, failed_at = c.failed_at,
-            failed_attempts = c.failed_attempts, last_error = c.last_error, sealed_error = c.sealed_error
-        WHERE l.partition_id = c.partition_id AND l.consumer_group = c.consumer_group;
+            failed_attempts = c.failed_attempts, last_error = c.last_error, sealed_error = c.sealed_error,
+            writes = l.writes + 1, epoch = queen.log_epoch_v1(l.writes)
+        WHERE l.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(c.partition_id, c.consumer_group) AS n);
     END IF;
 
     RETURN v_result || jsonb_build_object('ok', TRUE, 'acked', COALESCE(p_count, v_delta), 'released', v_end) || CASE v_action

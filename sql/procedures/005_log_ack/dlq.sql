@@ -42,13 +42,13 @@ BEGIN
     PERFORM queen.require_active_partitions_v1(ARRAY[p_partition_id]);
     IF v_store AND p_key_id IS NULL THEN
         PERFORM queen.reject_plaintext_v1()
-        FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id
-        WHERE p.id = p_partition_id AND q.encryption_enabled;
+        FROM queen.log_partition_of_v1(p_partition_id) AS p JOIN queen.queues AS q ON q.id = p.queue_id
+        WHERE q.encryption_enabled;
     END IF;
     SELECT * INTO c
     FROM queen.log_consumers AS l
-    WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
-    FOR UPDATE;
+    WHERE queen.log_is_cursor_v1(l, p_partition_id, p_group)
+    ORDER BY l.epoch DESC LIMIT 1 FOR UPDATE;
     IF NOT FOUND OR queen.log_partition_deleted_v1(p_partition_id) THEN
         RETURN queen.log_ack_rejection_v1('consumer_not_found', 'consumer not found');
     END IF;
@@ -74,7 +74,7 @@ BEGIN
         SELECT CASE WHEN p_cause = 'skip' THEN queen.log_head_v1(c, p.log_start, p.last_offset)
                     WHEN p_cause = 'given up' AND c.given_up_offset > c.committed THEN c.given_up_offset END
         INTO v_head
-        FROM queen.log_partitions AS p WHERE p.id = p_partition_id;
+        FROM queen.log_partition_of_v1(p_partition_id) AS p;
         v_error := CASE WHEN v_head IS DISTINCT FROM p_off THEN 'the message is no longer at the head of the partition' END;
     END IF;
     IF v_error IS NOT NULL THEN
@@ -95,7 +95,7 @@ BEGIN
             skipped = CASE WHEN EXISTS (SELECT FROM jsonb_array_elements(c.skipped) AS e WHERE p_off BETWEEN (e -> 0)::BIGINT AND (e -> 1)::BIGINT) THEN c.skipped ELSE (
                 SELECT jsonb_agg(e ORDER BY e -> 0)
                 FROM jsonb_array_elements(queen.log_skipped_after_v1(c.skipped, p_off - 1, p_off, 'dead_letter')) AS e) END
-        WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
+        WHERE l.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_partition_id, p_group) AS n);
         RETURN jsonb_build_object('ok', TRUE, 'id', v_id);
     END IF;
     v_first := greatest(c.committed + 1, c.attempt_offset);
@@ -113,7 +113,7 @@ BEGIN
         skipped = queen.log_skipped_after_v1(c.skipped, greatest(c.committed, p_off - 1), greatest(c.committed, p_off),
             CASE p_cause WHEN 'skip' THEN 'skip' ELSE 'dead_letter' END),
         total_consumed = c.total_consumed + CASE WHEN c.conflated AND c.batch_end = p_off THEN greatest(p_off - c.committed, 1) ELSE 1 END
-    WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
+    WHERE l.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_partition_id, p_group) AS n);
     RETURN jsonb_build_object('ok', TRUE, 'id', v_id);
 END
 $$;

@@ -331,7 +331,7 @@ AS $$
 DECLARE
     -- Without a leased batch, repeats of an id are searched for up to this far beyond the first matches.
     c_lookahead CONSTANT INT := 10000;
-    v_start     BIGINT := COALESCE((SELECT p.txns_start FROM queen.log_partitions AS p WHERE p.id = p_pid), 0);
+    v_start     BIGINT := COALESCE((SELECT p.txns_start FROM queen.log_partition_of_v1(p_pid) AS p), 0);
     -- A batch starts above the cursor if retention has deleted the messages in between.
     v_after     BIGINT := greatest(p_committed, CASE WHEN p_batch_end IS NOT NULL THEN p_first - 1 END);
     v_low       BIGINT := greatest(v_after + 1, v_start);
@@ -420,8 +420,7 @@ DECLARE
 BEGIN
     SELECT l.committed, CASE WHEN l.conflated THEN l.batch_end ELSE l.attempt_offset END AS first, l.batch_end,
            l.worker_id, l.lease_expires_at INTO c
-    FROM queen.log_consumers AS l
-    WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
+    FROM queen.log_consumer_of_v1(p_partition_id, p_group) AS l;
     IF NOT FOUND OR queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at) IS NOT NULL
        OR COALESCE(cardinality(p_hashes), 0) = 0 THEN
         RETURN;

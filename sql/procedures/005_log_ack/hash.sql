@@ -43,8 +43,8 @@ BEGIN
     END IF;
     SELECT * INTO c
     FROM queen.log_consumers AS l
-    WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
-    FOR UPDATE;
+    WHERE queen.log_is_cursor_v1(l, p_partition_id, p_group)
+    ORDER BY l.epoch DESC LIMIT 1 FOR UPDATE;
     IF FOUND AND v_n > 0 AND (p_seen, p_seen_end) IS DISTINCT FROM (c.committed, c.batch_end)
        AND queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at) IS NULL THEN
         f := queen.log_ack_locate_v1(p_partition_id, c.committed,

@@ -24,7 +24,7 @@ DECLARE
     c_segments CONSTANT INT := 10000;
     v_active   BOOLEAN := queen.require_active_partitions_v1(ARRAY[p_partition_id]);
     c          queen.log_consumers%ROWTYPE;
-    v_start    BIGINT := (SELECT p.txns_start FROM queen.log_partitions AS p WHERE p.id = p_partition_id);
+    v_start    BIGINT := (SELECT p.txns_start FROM queen.log_partition_of_v1(p_partition_id) AS p);
     v_first    BIGINT;
     v_passed   INT8MULTIRANGE;
     v_stored   INT8MULTIRANGE;
@@ -60,13 +60,13 @@ BEGIN
     SELECT min(o) INTO v_ahead FROM unnest(v_offs) AS o WHERE o <@ (v_wanted - v_passed - v_stored);
     IF v_ahead IS NOT NULL AND c.batch_end IS NOT NULL THEN
         UPDATE queen.log_consumers AS l SET batch_end = v_ahead
-        WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group AND l.worker_id = p_worker
+        WHERE queen.log_is_cursor_v1(l, p_partition_id, p_group) AND l.worker_id = p_worker
           AND v_ahead > l.committed AND v_ahead < l.batch_end;
     ELSIF v_ahead IS NOT NULL THEN
         UPDATE queen.log_consumers AS l
         SET failed_offset = v_ahead, halted_offset = CASE WHEN l.halted_offset IS NOT NULL THEN v_ahead END, failed_attempts = 1,
             last_error = 'the message was reported as failed after a later one had ended its lease', sealed_error = NULL
-        WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group AND l.batch_end IS NULL
+        WHERE queen.log_is_cursor_v1(l, p_partition_id, p_group) AND l.batch_end IS NULL
           AND v_ahead > l.committed AND v_ahead < COALESCE(l.halted_offset, l.failed_offset);
     END IF;
     IF v_ahead IS NOT NULL AND NOT FOUND AND v_ahead <= (SELECT l.committed FROM queen.log_consumer_of_v1(p_partition_id, p_group) AS l) THEN

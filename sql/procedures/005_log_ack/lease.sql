@@ -22,10 +22,15 @@ CREATE OR REPLACE FUNCTION queen.log_renew_lanes_v1(
     p_worker TEXT, p_seconds INTEGER, p_pids UUID[], p_groups TEXT[], p_wait BOOLEAN DEFAULT TRUE)
 RETURNS JSONB
 LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
 AS $$
 DECLARE
     v_now     TIMESTAMPTZ := clock_timestamp();
     v_until   TIMESTAMPTZ := v_now + make_interval(secs => greatest(COALESCE(p_seconds, 60), 1));
+    v_rows    TID[];
     v_renewed INT;
     v_locked  INT;
     v_expires TIMESTAMPTZ;
@@ -33,32 +38,29 @@ BEGIN
     PERFORM queen.require_active_partitions_v1(p_pids);
     p_pids := queen.log_hide_deleted_v1(p_pids);
     IF p_wait THEN
-        PERFORM FROM unnest(p_pids, p_groups) AS u (pid, grp)
-        JOIN queen.log_consumers AS c ON c.partition_id = u.pid AND c.consumer_group = u.grp
-        WHERE c.worker_id = p_worker AND p_worker <> '' AND c.lease_expires_at > v_now
-        ORDER BY c.partition_id, c.consumer_group COLLATE "C"
-        FOR UPDATE OF c;
+        PERFORM FROM (SELECT u.pid, u.grp FROM unnest(p_pids, p_groups) AS u (pid, grp) ORDER BY u.pid, u.grp COLLATE "C") AS u
+        CROSS JOIN LATERAL (
+            SELECT FROM queen.log_consumers AS c
+            WHERE queen.log_is_cursor_v1(c, u.pid, u.grp) AND c.worker_id = p_worker AND p_worker <> '' AND c.lease_expires_at > v_now
+            ORDER BY c.epoch DESC LIMIT 1 FOR UPDATE) AS x;
     END IF;
-    WITH live AS MATERIALIZED (
-        SELECT DISTINCT c.partition_id, c.consumer_group
-        FROM unnest(p_pids, p_groups) AS u (pid, grp)
-        CROSS JOIN LATERAL queen.log_consumer_of_v1(u.pid, u.grp) AS c
-        WHERE c.worker_id = p_worker AND p_worker <> '' AND c.lease_expires_at > v_now
-    ), locked AS (
-        SELECT c.partition_id, c.consumer_group
-        FROM live AS l
-        JOIN queen.log_consumers AS c USING (partition_id, consumer_group)
-        WHERE c.worker_id = p_worker AND c.lease_expires_at > v_now
-        FOR UPDATE OF c SKIP LOCKED
-    ), renewed AS (
+    SELECT array_agg(x.ctid), count(*) - count(x.ctid) INTO v_rows, v_locked
+    FROM (SELECT DISTINCT * FROM unnest(p_pids, p_groups)) AS u (pid, grp)
+    CROSS JOIN LATERAL queen.log_consumer_of_v1(u.pid, u.grp) AS l
+    LEFT JOIN LATERAL (
+        SELECT c.ctid FROM queen.log_consumers AS c
+        WHERE queen.log_is_cursor_v1(c, l.partition_id, l.consumer_group) AND c.worker_id = p_worker AND c.lease_expires_at > v_now
+        ORDER BY c.epoch DESC LIMIT 1 FOR UPDATE SKIP LOCKED) AS x ON TRUE
+    WHERE l.worker_id = p_worker AND p_worker <> '' AND l.lease_expires_at > v_now;
+    WITH renewed AS (
         UPDATE queen.log_consumers AS c
         SET lease_expires_at = greatest(c.lease_expires_at, v_until),
-            lease_renewal = CASE WHEN v_until > c.lease_expires_at THEN tstzrange(v_now, v_until) ELSE c.lease_renewal END
-        FROM locked AS h
-        WHERE c.partition_id = h.partition_id AND c.consumer_group = h.consumer_group
+            lease_renewal = CASE WHEN v_until > c.lease_expires_at THEN tstzrange(v_now, v_until) ELSE c.lease_renewal END,
+            writes = c.writes + 1, epoch = queen.log_epoch_v1(c.writes)
+        WHERE c.ctid = ANY (v_rows)
         RETURNING c.lease_expires_at
     )
-    SELECT count(*), (SELECT count(*) FROM live) - count(*), min(r.lease_expires_at) INTO v_renewed, v_locked, v_expires FROM renewed AS r;
+    SELECT count(*), min(r.lease_expires_at) INTO v_renewed, v_expires FROM renewed AS r;
     RETURN jsonb_build_object('renewed', v_renewed, 'expiresAt', queen.iso_us_v1(v_expires))
         || CASE WHEN v_locked > 0 THEN jsonb_build_object('locked', v_locked) ELSE '{}' END;
 END
@@ -69,7 +71,7 @@ CREATE OR REPLACE FUNCTION queen.log_cursor_v1(p_partition_id UUID, p_group TEXT
 RETURNS BIGINT
 LANGUAGE sql STABLE
 AS $$
-    SELECT c.committed FROM queen.log_consumers AS c WHERE c.partition_id = p_partition_id AND c.consumer_group = p_group
+    SELECT c.committed FROM queen.log_consumer_of_v1(p_partition_id, p_group) AS c
 $$;
 
 -- Returns the end of the batch that a worker holds under a live lease, if the batch has p_count messages
@@ -78,9 +80,8 @@ CREATE OR REPLACE FUNCTION queen.log_batch_end_v1(p_partition_id UUID, p_group T
 RETURNS BIGINT
 LANGUAGE sql STABLE
 AS $$
-    SELECT c.batch_end FROM queen.log_consumers AS c
-    WHERE c.partition_id = p_partition_id AND c.consumer_group = p_group
-      AND c.worker_id = p_worker AND c.lease_expires_at >= statement_timestamp()
+    SELECT c.batch_end FROM queen.log_consumer_of_v1(p_partition_id, p_group) AS c
+    WHERE c.worker_id = p_worker AND c.lease_expires_at >= statement_timestamp()
       AND c.committed < c.attempt_offset AND CASE WHEN c.conflated THEN 1 ELSE c.batch_end - c.attempt_offset + 1 END = p_count
 $$;
 
@@ -116,11 +117,11 @@ AS $$
             SELECT locked.ctid FROM (SELECT * FROM leases ORDER BY pid, grp COLLATE "C") AS u
             CROSS JOIN LATERAL (
                 SELECT c.ctid FROM queen.log_consumers AS c
-                WHERE c.partition_id = u.pid AND c.consumer_group = u.grp
+                WHERE queen.log_is_cursor_v1(c, u.pid, u.grp)
                   AND (c.worker_id = u.worker OR c.worker_id IS NULL AND c.auto_acked[1] = hashtextextended(u.worker, 0) AND c.auto_acked[3] = c.committed)
                   AND NOT EXISTS (SELECT FROM queen.suspended_tenants AS s
                                   WHERE s.tenant_id = (SELECT (p.queue).tenant_id FROM queen.log_candidate_v1(u.pid, NULL, NULL) AS p))
-                FOR UPDATE) AS locked))
+                ORDER BY c.epoch DESC LIMIT 1 FOR UPDATE) AS locked))
         RETURNING l.partition_id, l.consumer_group
     )
     SELECT (p.queue).tenant_id, (p.queue).name, p.name, p.id, r.consumer_group
@@ -175,8 +176,8 @@ BEGIN
         RETURN v_state;
     END IF;
     SELECT c.conflated OR c.attempt_offset = c.batch_end, CASE WHEN c.expired_offset = c.batch_end THEN c.expired_count ELSE 0 END INTO v_single, v_count
-    FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group AND c.worker_id = p_worker
-    FOR UPDATE SKIP LOCKED;
+    FROM queen.log_consumers AS c WHERE queen.log_is_cursor_v1(c, p_pid, p_group) AND c.worker_id = p_worker
+    ORDER BY c.epoch DESC LIMIT 1 FOR UPDATE SKIP LOCKED;
     IF NOT FOUND THEN
         RETURN 'locked';
     ELSIF v_single IS NOT TRUE THEN
@@ -184,7 +185,7 @@ BEGIN
     ELSIF p_shared AND v_count + 1 >= (SELECT NULLIF((p.queue).max_deliveries, 0) FROM queen.log_candidate_v1(p_pid, NULL, NULL) AS p) THEN
         RETURN 'last';
     END IF;
-    UPDATE queen.log_consumers AS c SET alone = NOT p_stopping WHERE c.partition_id = p_pid AND c.consumer_group = p_group;
+    UPDATE queen.log_consumers AS c SET alone = NOT p_stopping WHERE c.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pid, p_group) AS n);
     RETURN v_state;
 END
 $$;

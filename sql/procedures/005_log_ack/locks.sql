@@ -21,12 +21,12 @@ BEGIN
     FOR i IN 1..COALESCE(cardinality(p_pids), 0) LOOP
         v_group := COALESCE(NULLIF(p_groups[i], ''), '__QUEUE_MODE__');
         PERFORM FROM queen.log_consumers AS c
-        WHERE c.partition_id = p_pids[i] AND c.consumer_group = v_group AND c.xmax <> '0' AND c.xmax <> c.xmin;
+        WHERE c.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pids[i], v_group) AS n) AND c.xmax <> '0' AND c.xmax <> c.xmin;
         CONTINUE WHEN NOT FOUND;
         CONTINUE WHEN queen.log_owned_partitions_v1(p_tenant, ARRAY[p_pids[i]]) = '{}';
         BEGIN
             PERFORM set_config('lock_timeout', p_wait_ms::TEXT, TRUE);
-            PERFORM FROM queen.log_consumers AS c WHERE c.partition_id = p_pids[i] AND c.consumer_group = v_group FOR SHARE;
+            PERFORM FROM queen.log_consumers AS c WHERE queen.log_is_cursor_v1(c, p_pids[i], v_group) ORDER BY c.epoch DESC LIMIT 1 FOR SHARE;
             RAISE no_data_found;
         EXCEPTION WHEN no_data_found THEN
             NULL; -- the rollback releases the lock and restores lock_timeout

@@ -35,6 +35,6 @@ BEGIN
     SET digest_scope = queen.log_digest_scope_v1(c),
         digests = substring(p_digest FOR 8)
             || CASE WHEN c.digest_scope = queen.log_digest_scope_v1(c) THEN c.digests[:queen.log_max_digests_v1() - 1] END
-    WHERE c.partition_id = p_pid AND c.consumer_group = p_group;
+    WHERE c.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pid, p_group) AS n);
 END
 $$;

@@ -59,7 +59,7 @@ BEGIN
     END IF;
     FOR i, v_pid IN SELECT k, p_pids[k]::UUID FROM generate_series(1, v_n) AS k ORDER BY 2, p_groups[k] COLLATE "C", 1 LOOP
         IF p_wait THEN
-            PERFORM FROM queen.log_consumers AS c WHERE c.partition_id = v_pid AND c.consumer_group = p_groups[i] FOR UPDATE;
+            PERFORM FROM queen.log_consumers AS c WHERE queen.log_is_cursor_v1(c, v_pid, p_groups[i]) ORDER BY c.epoch DESC LIMIT 1 FOR UPDATE;
         END IF;
         IF NOT p_wait AND NOT queen.log_try_cursor_v1(v_pid, p_groups[i]) THEN
             v_result := '{"error": "busy"}';

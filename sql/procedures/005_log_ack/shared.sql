@@ -12,11 +12,11 @@ RETURNS BOOLEAN
 LANGUAGE plpgsql
 AS $$
 BEGIN
-    PERFORM FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group FOR UPDATE SKIP LOCKED;
+    PERFORM FROM queen.log_consumers AS c WHERE queen.log_is_cursor_v1(c, p_pid, p_group) ORDER BY c.epoch DESC LIMIT 1 FOR UPDATE SKIP LOCKED;
     IF FOUND THEN
         RETURN TRUE;
     END IF;
-    RETURN NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group);
+    RETURN NOT EXISTS (SELECT FROM queen.log_consumer_of_v1(p_pid, p_group) AS c);
 END
 $$;
 
@@ -34,9 +34,8 @@ BEGIN
                 ELSE least(l.attempt_offset, l.committed + 1) END AS first,
            l.batch_end, p.txns_start, p.last_offset
     INTO c
-    FROM queen.log_consumers AS l, queen.log_partitions AS p
-    WHERE l.partition_id = p_pid AND l.consumer_group = p_group AND p.id = p_pid
-      AND queen.log_lease_fault_v1(p_worker, l.worker_id, l.lease_expires_at) IS NULL;
+    FROM queen.log_consumer_of_v1(p_pid, p_group) AS l, queen.log_partition_of_v1(p_pid) AS p
+    WHERE queen.log_lease_fault_v1(p_worker, l.worker_id, l.lease_expires_at) IS NULL;
     -- The search does not go beyond a leased batch.
     IF NOT FOUND OR (CASE WHEN c.batch_end IS NULL THEN c.last_offset ELSE c.first END) - c.txns_start <= c_near THEN
         RETURN FALSE;
@@ -98,7 +97,7 @@ BEGIN
         SELECT jsonb_agg(i - 1) INTO v_result
         FROM generate_series(1, cardinality(p_pids)) AS i
         WHERE p_key_ids[i] = '' AND p_payloads[i] <> '' AND (
-            SELECT q.encryption_enabled FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE p.id = p_pids[i]);
+            SELECT q.encryption_enabled FROM queen.log_partition_of_v1(p_pids[i]) AS p JOIN queen.queues AS q ON q.id = p.queue_id);
         IF v_result IS NOT NULL THEN
             RETURN jsonb_build_object('encrypt', v_result);
         END IF;

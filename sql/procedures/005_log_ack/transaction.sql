@@ -60,15 +60,15 @@ BEGIN
     IF v_digest IS NOT NULL THEN
         SELECT queen.log_digest_seen_v1(c, v_digest), c.batch_end IS NOT NULL INTO v_seen, v_leased
         FROM queen.log_consumers AS c
-        WHERE c.partition_id = p_pid AND c.consumer_group = p_group
-        FOR UPDATE;
+        WHERE queen.log_is_cursor_v1(c, p_pid, p_group)
+        ORDER BY c.epoch DESC LIMIT 1 FOR UPDATE;
     END IF;
     IF COALESCE(v_worker, '') = '' AND jsonb_typeof(p_ack -> 'workers') = 'array' AND p_ack -> 'workers' <> '[]' THEN
         -- The holder cannot change under the lock. The ack itself checks the expiry.
         SELECT c.worker_id, queen.log_stop_reason_v1(c) INTO v_holder, v_stop
         FROM queen.log_consumers AS c
-        WHERE c.partition_id = p_pid AND c.consumer_group = p_group
-        FOR UPDATE;
+        WHERE queen.log_is_cursor_v1(c, p_pid, p_group)
+        ORDER BY c.epoch DESC LIMIT 1 FOR UPDATE;
         IF FOUND AND (COALESCE(v_holder, '') = '' OR NOT p_ack -> 'workers' ? v_holder) THEN
             v_result := queen.log_ack_rejection_v1('lease_lost', 'invalid or expired lease', v_stop);
         END IF;
@@ -135,7 +135,7 @@ BEGIN
             total_consumed = c.total_consumed + COALESCE((v_result ->> 'conflated')::BIGINT, 0),
             (last_error, sealed_error) = (SELECT * FROM queen.log_failure_error_v1(p_pid, ARRAY(SELECT jsonb_array_elements_text(p_ack -> 'errors')),
                 p_ack -> 'sealedErrors', array_position(ARRAY(SELECT jsonb_array_elements_text(v_result -> 'effects')), 'head')))
-        WHERE c.partition_id = p_pid AND c.consumer_group = p_group;
+        WHERE c.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pid, p_group) AS n);
     END IF;
     -- The digest is kept only if a repeat could pass: no batch is left and the ack needs no lease, or the rest
     -- of the batch has the same ids again.
@@ -196,8 +196,7 @@ DECLARE
 BEGIN
     RETURN (-1 = ANY ((queen.log_transaction_seek_v1(p_group, p_ack) ->> 'offs')::BIGINT[])) IS TRUE
         OR EXISTS (
-            SELECT FROM queen.log_consumers AS c
-            WHERE c.partition_id = v_pid AND c.consumer_group = p_group AND queen.log_digest_seen_v1(c, decode(p_ack ->> 'digest', 'hex')))
+            SELECT FROM queen.log_consumer_of_v1(v_pid, p_group) AS c WHERE queen.log_digest_seen_v1(c, decode(p_ack ->> 'digest', 'hex')))
         OR p_ack ? 'worker' AND (
             SELECT queen.log_lease_completed_v1(v_pid, p_group, p_ack ->> 'worker',
                 COALESCE((p_ack ->> 'uptoOff')::BIGINT, (SELECT max(o) FROM unnest(a.offsets) AS o WHERE o >= 0)), a.hashes)
@@ -288,9 +287,9 @@ BEGIN
     SELECT a.ack ->> 'partitionId' AS pid INTO r
     FROM jsonb_array_elements(v_acks) AS a (ack)
     WHERE NOT EXISTS (
-        SELECT FROM queen.log_partitions AS l
+        SELECT FROM queen.log_partition_of_v1((a.ack ->> 'partitionId')::UUID) AS l
         JOIN queen.queues AS q ON q.id = l.queue_id
-        WHERE l.id = (a.ack ->> 'partitionId')::UUID AND q.tenant_id = v_tenant)
+        WHERE q.tenant_id = v_tenant)
     LIMIT 1;
     IF FOUND THEN
         RAISE EXCEPTION 'QTXN ack references partition % that does not exist or is not owned by the tenant; transaction rolled back', r.pid

@@ -132,13 +132,12 @@ DECLARE
     v_no_cursor BIGINT;
 BEGIN
     SELECT min(queen.log_passed_v1(p_pid, p.replay_end, c.consumer_group, c.committed)) + 1 INTO v_cap
-    FROM queen.log_partitions AS p, queen.log_consumers AS c WHERE p.id = p_pid AND c.partition_id = p_pid;
+    FROM queen.log_partition_of_v1(p_pid) AS p, queen.log_consumers AS c WHERE c.partition_id = p_pid;
     IF v_cap > p_from THEN
         SELECT min(queen.log_seed_offset_v1(p.id, p.log_start, p.last_offset, g.r_at)) + 1 INTO v_no_cursor
-        FROM queen.log_partitions AS p
+        FROM queen.log_partition_of_v1(p_pid) AS p
         CROSS JOIN LATERAL queen.log_queue_groups_v1(p.queue_id) AS g
-        WHERE p.id = p_pid
-          AND NOT EXISTS (SELECT 1 FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND c.consumer_group = g.r_group);
+        WHERE NOT EXISTS (SELECT 1 FROM queen.log_consumer_of_v1(p.id, g.r_group) AS c);
     END IF;
     RETURN least(v_cap, v_no_cursor);
 END
@@ -210,7 +209,7 @@ BEGIN
     UPDATE queen.log_partitions AS p
     SET log_start = greatest(p.log_start, p_log_start), txns_start = greatest(p.txns_start, p_txns_start),
         purged_below = greatest(p.purged_below, p_purged_below)
-    WHERE p.id = p_pid AND (p.log_start < p_log_start OR p.txns_start < p_txns_start);
+    WHERE p.ctid = (SELECT n.r_row FROM queen.log_partition_row_v1(p_pid) AS n) AND (p.log_start < p_log_start OR p.txns_start < p_txns_start);
 EXCEPTION WHEN disk_full THEN
     PERFORM nextval('queen.offsets_left_behind');
 END
@@ -255,8 +254,8 @@ BEGIN
     PERFORM queen.register_writer_v1();
     SELECT p.log_start, p.oldest_live_at, p.queue_id INTO v_from, v_oldest, v_queue
     FROM queen.log_partitions AS p
-    WHERE p.id = p_pid AND NOT queen.queue_suspended_v1(p.queue_id)
-    FOR NO KEY UPDATE;
+    WHERE queen.log_is_partition_v1(p, p_pid) AND NOT queen.queue_suspended_v1(p.queue_id)
+    ORDER BY p.epoch DESC LIMIT 1 FOR NO KEY UPDATE;
     IF NOT FOUND THEN
         RETURN jsonb_build_object('deleted', 0, 'new_log_start', NULL, 'done', TRUE, 'messages', 0, 'bytes', 0);
     END IF;
@@ -299,7 +298,7 @@ BEGIN
         BEGIN
             UPDATE queen.log_partitions AS p
             SET log_start = greatest(p.log_start, v_start), oldest_live_at = v_next.created_at
-            WHERE p.id = p_pid;
+            WHERE p.ctid = (SELECT n.r_row FROM queen.log_partition_row_v1(p_pid) AS n);
             PERFORM queen.sqs_trim_v1(v_queue, ARRAY[p_pid]);
         EXCEPTION WHEN disk_full THEN
             PERFORM queen.log_move_offsets_v1(p_pid, v_start, NULL, NULL);
@@ -343,8 +342,8 @@ BEGIN
     PERFORM queen.register_writer_v1();
     SELECT p.txns_start, p.oldest_txn_at INTO v_from, v_oldest
     FROM queen.log_partitions AS p
-    WHERE p.id = p_pid AND NOT queen.queue_suspended_v1(p.queue_id)
-    FOR NO KEY UPDATE;
+    WHERE queen.log_is_partition_v1(p, p_pid) AND NOT queen.queue_suspended_v1(p.queue_id)
+    ORDER BY p.epoch DESC LIMIT 1 FOR NO KEY UPDATE;
     IF NOT FOUND THEN
         RETURN jsonb_build_object('deleted', 0, 'new_txns_start', NULL, 'done', TRUE, 'messages', 0, 'bytes', 0);
     END IF;
@@ -388,7 +387,7 @@ BEGIN
         BEGIN
             UPDATE queen.log_partitions AS p
             SET txns_start = greatest(p.txns_start, v_start), oldest_txn_at = v_next
-            WHERE p.id = p_pid;
+            WHERE p.ctid = (SELECT n.r_row FROM queen.log_partition_row_v1(p_pid) AS n);
         EXCEPTION WHEN disk_full THEN
             PERFORM queen.log_move_offsets_v1(p_pid, NULL, v_start, NULL);
         END;

@@ -142,7 +142,7 @@ BEGIN
     END IF;
 
     IF v_live <> '{}' THEN
-        v_pids := queen.log_resolve_partitions_v1(
+        v_pids := queen.log_resolve_partitions_v2(
             ARRAY(SELECT p_tenants[l] FROM unnest(v_live) AS l), ARRAY(SELECT p_queues[l] FROM unnest(v_live) AS l),
             ARRAY(SELECT p_partitions[l] FROM unnest(v_live) AS l));
         IF cardinality(v_live) < v_n THEN
@@ -359,7 +359,7 @@ BEGIN
         PERFORM queen.reject_plaintext_v1()
         FROM unnest(v_ords) AS o
         WHERE COALESCE(p_key_ids[o], '') = '' AND queen.queue_encrypts_v1(p_tenants[o], p_queues[o]);
-        v_pids := queen.log_resolve_partitions_v1(v_tenants, v_queues, v_parts);
+        v_pids := queen.log_resolve_partitions_v2(v_tenants, v_queues, v_parts);
         PERFORM FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids) ORDER BY p.id FOR KEY SHARE;
         GET DIAGNOSTICS v_locked = ROW_COUNT;
         IF v_locked < (SELECT count(DISTINCT u.pid) FROM unnest(v_pids) AS u (pid)) THEN

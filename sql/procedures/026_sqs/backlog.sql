@@ -47,7 +47,7 @@ DECLARE
 BEGIN
     -- Callers may derive p_last from a count that leaves such replays out.
     SELECT p.replay_end, CASE WHEN p.replay_end IS NULL THEN p_last ELSE p.last_offset END INTO v_replay_end, p_last
-    FROM queen.log_partitions AS p WHERE p.id = p_pid;
+    FROM queen.log_partition_of_v1(p_pid) AS p;
     SELECT min(v.visible_at), CASE WHEN count(*) = c_visible_rows THEN max(v.last_offset) ELSE p_last END INTO r_since, v_end
     FROM (
         SELECT m.visible_at, m.last_offset FROM queen.sqs_messages AS m
@@ -64,7 +64,7 @@ BEGIN
         FROM unnest(p_groups, p_starts) AS g (name, at)
         CROSS JOIN LATERAL queen.log_start_offset_v1(p_pid, p_log_start, p_last, NULL, NULL, g.at) AS n
         WHERE g.name <> '__sqs__' AND NOT EXISTS (
-            SELECT FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = g.name OFFSET 0);
+            SELECT FROM queen.log_consumer_of_v1(p_pid, g.name) AS c);
     END IF;
     IF v_done < p_last THEN
         v_done := greatest(v_done, p_log_start - 1);

@@ -53,7 +53,7 @@ BEGIN
         WITH opened AS (
             INSERT INTO queen.sqs_messages AS n (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at, blocked, grouped)
             SELECT p_queue_ids[i], p_pids[i], p_bases[i], p_ends[i], p_now, p_now, p_now + make_interval(secs => s.delay), s.blocked,
-                   NOT s.fifo AND (SELECT queen.sqs_is_group_v1(p.name) FROM queen.log_partitions AS p WHERE p.id = p_pids[i])
+                   NOT s.fifo AND (SELECT queen.sqs_is_group_v1(p.name) FROM queen.log_partition_of_v1(p_pids[i]) AS p)
             FROM (SELECT k FROM unnest(p_at) AS k ORDER BY p_pids[k]) AS u (i)
             CROSS JOIN LATERAL (
                 SELECT x.fifo, greatest(x.delay_seconds, (SELECT q.delayed_processing FROM queen.queues AS q WHERE q.id = x.queue_id)) AS delay,
@@ -81,9 +81,9 @@ BEGIN
         SELECT u.pid FROM (SELECT DISTINCT unnest(p_pids) ORDER BY 1) AS u (pid)
         CROSS JOIN LATERAL (
             SELECT FROM queen.log_consumers AS c
-            WHERE c.partition_id = u.pid AND c.consumer_group = '__sqs__'
-              AND p_queue_id = (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = u.pid)
-            FOR UPDATE) AS x);
+            WHERE queen.log_is_cursor_v1(c, u.pid, '__sqs__')
+              AND p_queue_id = (SELECT p.queue_id FROM queen.log_partition_of_v1(u.pid) AS p)
+            ORDER BY c.epoch DESC LIMIT 1 FOR UPDATE) AS x);
 END
 $$;
 
@@ -102,11 +102,11 @@ DECLARE
 BEGIN
     WITH moved AS (
         UPDATE queen.log_consumers AS c
-        SET committed = COALESCE(m.first_offset - 1, (SELECT p.last_offset FROM queen.log_partitions AS p WHERE p.id = u.pid)),
-            total_consumed = c.total_consumed + cardinality(array_positions(p_consumed, u.pid))
+        SET committed = COALESCE(m.first_offset - 1, (SELECT p.last_offset FROM queen.log_partition_of_v1(u.pid) AS p)),
+            total_consumed = c.total_consumed + cardinality(array_positions(p_consumed, u.pid)), writes = c.writes + 1, epoch = queen.log_epoch_v1(c.writes)
         FROM (SELECT unnest(p_pids)) AS u (pid)
         CROSS JOIN LATERAL (
-            SELECT x.ctid AS row_id, x.committed FROM queen.log_consumers AS x WHERE x.partition_id = u.pid AND x.consumer_group = '__sqs__' OFFSET 0) AS k
+            SELECT x.ctid AS row_id, x.committed FROM queen.log_consumers AS x WHERE x.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(u.pid, '__sqs__') AS n) OFFSET 0) AS k
         LEFT JOIN LATERAL (
             SELECT x.ctid AS place, x.first_offset, x.blocked FROM queen.sqs_messages AS x
             WHERE x.partition_id = u.pid AND x.last_offset > k.committed ORDER BY x.last_offset LIMIT 1) AS m ON TRUE
@@ -174,7 +174,7 @@ BEGIN
     END IF;
     SELECT array_agg(u.pid), array_agg(b.last) INTO p_pids, p_lasts
     FROM unnest(p_pids, p_lasts) AS u (pid, last)
-    CROSS JOIN LATERAL (SELECT COALESCE(u.last, p.log_start - 1) FROM queen.log_partitions AS p WHERE p.id = u.pid OFFSET 0) AS b (last)
+    CROSS JOIN LATERAL (SELECT COALESCE(u.last, p.log_start - 1) FROM queen.log_partition_of_v1(u.pid) AS p) AS b (last)
     WHERE b.last >= (SELECT m.first_offset FROM queen.sqs_messages AS m WHERE m.partition_id = u.pid ORDER BY m.last_offset LIMIT 1);
     IF p_pids IS NOT NULL THEN
         PERFORM queen.sqs_lock_cursors_v1(p_queue_id, p_pids);
@@ -210,7 +210,7 @@ DECLARE
 BEGIN
     FOR p IN
         SELECT x.id, x.queue_id, x.name, x.last_offset, greatest(x.log_start, (
-                   SELECT c.committed + 1 FROM queen.log_consumers AS c WHERE c.partition_id = x.id AND c.consumer_group = '__sqs__')) AS first
+                   SELECT c.committed + 1 FROM queen.log_consumer_of_v1(x.id, '__sqs__') AS c)) AS first
         FROM queen.log_partitions AS x
         WHERE x.id = ANY (p_pids) AND (SELECT q.has_sqs FROM queen.queues AS q WHERE q.id = x.queue_id)
     LOOP

@@ -114,8 +114,8 @@ BEGIN
         OPEN v_scan NO SCROLL FOR
             SELECT k.r_pid, k.r_last, c.committed FROM queen.sqs_candidates_v1(p_queue_id, p_from, p_now, p_paused, p_before) AS k
             CROSS JOIN LATERAL (
-                SELECT x.committed FROM queen.log_consumers AS x WHERE x.partition_id = k.r_pid AND x.consumer_group = '__sqs__'
-                FOR UPDATE SKIP LOCKED) AS c;
+                SELECT x.committed FROM queen.log_consumers AS x WHERE queen.log_is_cursor_v1(x, k.r_pid, '__sqs__')
+                ORDER BY x.epoch DESC LIMIT 1 FOR UPDATE SKIP LOCKED) AS c;
     ELSIF f.noisy <> '{}' THEN
         OPEN v_scan NO SCROLL FOR
             SELECT l.* FROM queen.sqs_fair_candidates_v1(p_queue_id, p_from, p_now, p_paused, f.noisy, f.quiet_from) AS k
@@ -272,7 +272,7 @@ BEGIN
             SELECT p.name, queen.sqs_sequence_v1(p.created_at) AS sequence, s.base_offset, s.end_offset, s.created_at, queen.log_blob_size(s.blob) AS size, s.blob
             FROM (SELECT g.* FROM queen.log_segments AS g WHERE g.partition_id = v_pids[i] AND g.base_offset <= v_offsets[i]
                   ORDER BY g.base_offset DESC LIMIT 1) AS s
-            CROSS JOIN LATERAL (SELECT x.name, x.created_at FROM queen.log_partitions AS x WHERE x.id = s.partition_id OFFSET 0) AS p
+            CROSS JOIN LATERAL queen.log_partition_of_v1(s.partition_id) AS p
             WHERE (v_pids[i - 1] = v_pids[i] AND v_offsets[i - 1] BETWEEN s.base_offset AND s.end_offset) IS NOT TRUE
               AND (s.key_id IS NULL OR queen.require_key_v1(s.key_id) IS NOT NULL)
             OFFSET 0) AS d ON TRUE;

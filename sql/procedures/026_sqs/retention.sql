@@ -88,8 +88,8 @@ BEGIN
               ORDER BY x.base_offset DESC LIMIT 1) AS s
         OFFSET 0) AS b (last)
     CROSS JOIN LATERAL (
-        SELECT FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND c.consumer_group = '__sqs__' AND b.last >= p.first
-        FOR UPDATE SKIP LOCKED) AS locked;
+        SELECT FROM queen.log_consumers AS c WHERE queen.log_is_cursor_v1(c, p.id, '__sqs__') AND b.last >= p.first
+        ORDER BY c.epoch DESC LIMIT 1 FOR UPDATE SKIP LOCKED) AS locked;
     r_expired := v_pids IS NOT NULL;
     IF r_expired THEN
         PERFORM queen.sqs_delete_through_v1(u.pid, u.last) FROM unnest(v_pids, v_lasts) AS u (pid, last);

@@ -42,7 +42,7 @@ BEGIN
     FOR i IN 1..cardinality(r_pids) LOOP
         IF queen.sqs_is_group_v1(p_partitions[i]) THEN
             UPDATE queen.log_partitions AS p SET sqs_sent_through = p.last_offset
-            WHERE p.id = r_pids[i] AND COALESCE(p.sqs_sent_through, -1) = r_bases[i] - 1;
+            WHERE p.ctid = (SELECT n.r_row FROM queen.log_partition_row_v1(r_pids[i]) AS n) AND COALESCE(p.sqs_sent_through, -1) = r_bases[i] - 1;
         END IF;
         CONTINUE WHEN p_delays IS NULL;
         FOR r IN
@@ -111,7 +111,7 @@ BEGIN
     r_sequences := ARRAY(
         SELECT s.first + generate_series(0, u.size - 1)
         FROM (SELECT unnest(v_pushed.r_pids), unnest(v_pushed.r_bases), unnest(p_sizes)) AS u (pid, base, size)
-        CROSS JOIN LATERAL (SELECT queen.sqs_sequence_v1(p.created_at) + u.base FROM queen.log_partitions AS p WHERE p.id = u.pid OFFSET 0) AS s (first));
+        CROSS JOIN LATERAL (SELECT queen.sqs_sequence_v1(p.created_at) + u.base FROM queen.log_partition_of_v1(u.pid) AS p) AS s (first));
     INSERT INTO queen.sqs_dedup AS d (queue_id, key, message_id, sequence, sent_at, epoch)
     SELECT p_queue_id, unnest(p_keys), unnest(p_ids), unnest(r_sequences), now(), q.dedup_epoch ORDER BY 2
     ON CONFLICT (queue_id, key) DO UPDATE

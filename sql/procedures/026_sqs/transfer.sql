@@ -20,7 +20,7 @@ AS $$
 DECLARE
     t         RECORD := queen.sqs_require_active_queue_v1(p_tenant, p_target, NULL);
     v_n       INT[] := ARRAY[cardinality(p_partitions)];
-    v_targets UUID[] := queen.log_resolve_partitions_v1(array_fill(p_tenant, v_n), array_fill(t.name, v_n), p_partitions,
+    v_targets UUID[] := queen.log_resolve_partitions_v2(array_fill(p_tenant, v_n), array_fill(t.name, v_n), p_partitions,
         queen.sqs_partition_ids_v1(p_tenant, p_target, p_partitions));
     v_back    BOOLEAN := EXISTS (
         SELECT FROM queen.sqs_move_tasks AS k JOIN queen.queues AS q ON q.id = k.queue_id

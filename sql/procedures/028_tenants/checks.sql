@@ -60,7 +60,7 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
 BEGIN
-    RETURN QUERY SELECT DISTINCT (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = u.id) FROM unnest(p_pids) AS u (id);
+    RETURN QUERY SELECT DISTINCT (SELECT p.queue_id FROM queen.log_partition_of_v1(u.id) AS p) FROM unnest(p_pids) AS u (id);
 END
 $$;
 

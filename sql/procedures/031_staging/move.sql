@@ -86,7 +86,7 @@ BEGIN
     v_push := ARRAY(SELECT l FROM unnest(v_live) AS l WHERE p_msg_counts[l] > 0 ORDER BY l);
 
     IF v_push <> '{}' THEN
-        v_pids := queen.log_resolve_partitions_v1(
+        v_pids := queen.log_resolve_partitions_v2(
             ARRAY(SELECT p_tenants[l] FROM unnest(v_push) AS l), ARRAY(SELECT p_queues[l] FROM unnest(v_push) AS l),
             ARRAY(SELECT p_partitions[l] FROM unnest(v_push) AS l));
         -- After a deletion since the check above, these would be the partitions of a new queue.
@@ -145,8 +145,8 @@ BEGIN
     IF p_key_id IS NULL AND queen.queue_encrypts_v1(v_row.tenant_id, v_row.queue) THEN
         PERFORM queen.reject_plaintext_v1();
     END IF;
-    v_pid := (queen.log_resolve_partitions_v1(ARRAY[v_row.tenant_id], ARRAY[v_row.queue], ARRAY[v_row."partition"]))[1];
-    PERFORM FROM queen.log_partitions AS p WHERE p.id = v_pid FOR KEY SHARE;
+    v_pid := (queen.log_resolve_partitions_v2(ARRAY[v_row.tenant_id], ARRAY[v_row.queue], ARRAY[v_row."partition"]))[1];
+    PERFORM FROM queen.log_partitions AS p WHERE queen.log_is_partition_v1(p, v_pid) ORDER BY p.epoch DESC LIMIT 1 FOR KEY SHARE;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'the partition of a staged message was deleted' USING ERRCODE = 'serialization_failure';
     END IF;

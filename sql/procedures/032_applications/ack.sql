@@ -43,11 +43,11 @@ BEGIN
     -- the snapshot may be older than the pop, and locking the row turns that into a serialization failure.
     SELECT l.* INTO c
     FROM queen.log_consumers AS l
-    WHERE l.partition_id = p_partition_id AND l.consumer_group = v_group
+    WHERE queen.log_is_cursor_v1(l, p_partition_id, v_group)
       AND v_tenant = (SELECT (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p.queue_id)
-                      FROM queen.log_partitions AS p WHERE p.id = p_partition_id)
+                      FROM queen.log_partition_of_v1(p_partition_id) AS p)
       AND (l.worker_id = v_lease OR current_setting('transaction_isolation') IN ('repeatable read', 'serializable'))
-    FOR UPDATE;
+    ORDER BY l.epoch DESC LIMIT 1 FOR UPDATE;
 
     -- log_lease_fault_v1 accepts an empty lease id.
     IF v_lease <> '' AND c.batch_end IS NOT NULL AND queen.log_lease_fault_v1(v_lease, c.worker_id, c.lease_expires_at) IS NULL THEN

@@ -11,7 +11,7 @@ LANGUAGE plpgsql STABLE
 SET enable_seqscan = off
 AS $$
 BEGIN
-    RETURN (SELECT (SELECT q.encryption_enabled FROM queen.queues AS q WHERE q.id = p.queue_id) FROM queen.log_partitions AS p WHERE p.id = p_pid) IS TRUE
+    RETURN (SELECT (SELECT q.encryption_enabled FROM queen.queues AS q WHERE q.id = p.queue_id) FROM queen.log_partition_of_v1(p_pid) AS p) IS TRUE
         OR EXISTS (SELECT FROM queen.log_segment_keys AS k
                    WHERE k.key_id = ANY (string_to_array(current_setting('queen.key_ids', TRUE), ',')) AND k.partition_id = p_pid);
 END
@@ -47,7 +47,7 @@ CREATE OR REPLACE FUNCTION queen.log_cursor_sealed_error_v1(p_pid UUID, p_group 
 RETURNS JSONB
 LANGUAGE sql STABLE
 AS $$
-    SELECT c.sealed_error FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group
+    SELECT c.sealed_error FROM queen.log_consumer_of_v1(p_pid, p_group) AS c
 $$;
 
 -- Returns the members to add to an object that shows an error. A broker replaces the text with that in sealedError.

@@ -22,7 +22,7 @@ type RoundStore struct {
 
 	// The sources of work, as in round.Deps.
 	WritePushes func(r *round.Round)
-	TakeClaims  func(pushed []store.PushSegment) []*round.Claim
+	TakeClaims  func(r *round.Runner, pushed []store.PushSegment) []*round.Claim
 }
 
 // Commit implements round.Store.
@@ -47,6 +47,11 @@ func (s RoundStore) AckWhole(ctx context.Context, rows []store.AckRow) ([]store.
 	return s.Ack(ctx, rows)
 }
 
+// VersionPages implements round.Store. No row has old versions.
+func (RoundStore) VersionPages(_ context.Context, rows []round.Sample) ([]int64, error) {
+	return make([]int64, len(rows)), nil
+}
+
 // Rounds returns a Runner without metrics, for three rounds at once. Without the sources of s, it has only acks.
 func Rounds(gate *limits.Admission, s RoundStore) *round.Runner {
 	deps := round.Deps{
@@ -57,7 +62,7 @@ func Rounds(gate *limits.Admission, s RoundStore) *round.Runner {
 		deps.WritePushes = func(*round.Round) {}
 	}
 	if deps.TakeClaims == nil {
-		deps.TakeClaims = func([]store.PushSegment) []*round.Claim { return nil }
+		deps.TakeClaims = func(*round.Runner, []store.PushSegment) []*round.Claim { return nil }
 	}
 	return round.New(3, deps)
 }

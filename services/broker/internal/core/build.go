@@ -47,7 +47,7 @@ func New(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Telemetry
 		Store: round.DB{Store: c.Store, Pool: db.DB}, Admission: c.Admission, Drained: c.HotList.Drained, Calls: c.Calls, Meter: c.Meter("round"),
 		// The rounds take their work from the two services that use them, which are built later.
 		WritePushes: func(r *round.Round) { c.Fuser.WritePushes(r) },
-		TakeClaims:  func(pushed []store.PushSegment) []*round.Claim { return c.Pops.TakeClaims(pushed) },
+		TakeClaims:  func(r *round.Runner, pushed []store.PushSegment) []*round.Claim { return c.Pops.TakeClaims(r, pushed) },
 	})
 	c.buildAcks()
 	c.buildPops()

@@ -145,7 +145,7 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	rounds := round.New(0, round.Deps{
 		Store: roundStore, Admission: gate, Drained: e.hot.Drained, Meter: noop.Meter{},
 		WritePushes: func(r *round.Round) { fuser.WritePushes(r) },
-		TakeClaims:  func(pushed []store.PushSegment) []*round.Claim { return e.pop.TakeClaims(pushed) },
+		TakeClaims:  func(r *round.Runner, pushed []store.PushSegment) []*round.Claim { return e.pop.TakeClaims(r, pushed) },
 	})
 	windows := brokertest.Dedup(e.store.Store)
 	fuser = produce.NewFuser(produce.FuserDeps{

@@ -36,12 +36,12 @@ type groups struct {
 	mu     sync.Mutex
 	active map[queueKey]map[string]*group // those that have pops
 	idle   *simplelru.LRU[groupKey, *group]
-	due    []*group // to be served by the next round
+	due    map[*round.Runner][]*group // to be served by its next round
 }
 
 func newGroups() *groups {
 	idle, _ := simplelru.NewLRU[groupKey, *group](idleGroups, nil) // it fails only for a size below 1
-	return &groups{active: map[queueKey]map[string]*group{}, idle: idle}
+	return &groups{active: map[queueKey]map[string]*group{}, idle: idle, due: map[*round.Runner][]*group{}}
 }
 
 // joinGroup gives the request its group, if it pops a whole queue. The caller must call leaveGroup.
@@ -88,30 +88,31 @@ func (p *popState) leaveGroup() {
 
 // announce tells the groups of a queue, or only the named one, that there may be messages for them.
 func (s *Service) announce(tenant uuid.UUID, queue, name string) {
-	gs := s.groups
+	gs, r := s.groups, s.Rounds.For(tenant, queue)
 	gs.mu.Lock()
 	of, some := gs.active[queueKey{tenant, queue}], false
 	for _, g := range of {
 		if name == "" || g.name == name {
 			g.announced.Store(true)
-			some = gs.list(g) || some
+			some = gs.list(r, g) || some
 		}
 	}
 	gs.mu.Unlock()
 	if some {
-		s.Rounds.Start()
+		r.Start()
 	}
 }
 
 // schedule asks for a round that serves the group. The caller holds g.mu.
 func (g *group) schedule() {
+	r := g.Rounds.For(g.tenant, g.queue)
 	g.groups.mu.Lock()
-	g.groups.list(g)
+	g.groups.list(r, g)
 	g.groups.mu.Unlock()
 	if g.fillsRound() {
-		g.Rounds.StartBeside()
+		r.StartBeside()
 	} else {
-		g.Rounds.Start()
+		r.Start()
 	}
 }
 
@@ -123,28 +124,28 @@ func (g *group) fillsRound() bool {
 }
 
 // list makes a group due, and reports whether it was not. The caller holds gs.mu.
-func (gs *groups) list(g *group) bool {
+func (gs *groups) list(r *round.Runner, g *group) bool {
 	if g.due {
 		return false
 	}
-	g.due, gs.due = true, append(gs.due, g)
+	g.due, gs.due[r] = true, append(gs.due[r], g)
 	return true
 }
 
 // takeDue returns the groups that are due, followed by the others of some queues.
-func (gs *groups) takeDue(queues []queueKey) []*group {
+func (gs *groups) takeDue(r *round.Runner, queues []queueKey) []*group {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	for _, q := range queues {
 		for _, g := range gs.active[q] {
-			gs.list(g)
+			gs.list(r, g)
 		}
 	}
-	due := gs.due
+	due := gs.due[r]
 	for _, g := range due {
 		g.due = false
 	}
-	gs.due = nil
+	gs.due[r] = nil
 	return due
 }
 

@@ -92,7 +92,7 @@ func setup(t testing.TB, cfg config.Flow) *fixture {
 	b.svc = deliver.New(brokertest.Pops(cfg), deliver.Deps{
 		Store: b.store, Settings: options, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Registry: b,
 		Rounds: brokertest.Rounds(b.gate, brokertest.RoundStore{
-			Claim: b.store.claimInRound, TakeClaims: func(pushed []store.PushSegment) []*round.Claim { return b.svc.TakeClaims(pushed) },
+			Claim: b.store.claimInRound, TakeClaims: func(r *round.Runner, pushed []store.PushSegment) []*round.Claim { return b.svc.TakeClaims(r, pushed) },
 		}),
 		Consumers: deliver.NewConsumers(nil), Maintenance: func() bool { return false },
 		IDs: produce.NewIDs(), Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: slog.New(slog.NewTextHandler(b.log, nil)),

@@ -35,7 +35,7 @@ type forming struct {
 }
 
 // TakeClaims is round.Deps.TakeClaims.
-func (s *Service) TakeClaims(pushed []store.PushSegment) []*round.Claim {
+func (s *Service) TakeClaims(r *round.Runner, pushed []store.PushSegment) []*round.Claim {
 	var queues []queueKey
 	pushes := make(map[queueKey][]hotlist.Push, len(pushed))
 	for i := range pushed {
@@ -46,7 +46,7 @@ func (s *Service) TakeClaims(pushed []store.PushSegment) []*round.Claim {
 		pushes[k] = append(pushes[k], hotlist.Push{Partition: pushed[i].Partition, Count: pushed[i].Count})
 	}
 	var f forming
-	for _, g := range s.groups.takeDue(queues) {
+	for _, g := range s.groups.takeDue(r, queues) {
 		g.serve(&f, pushes[g.queueKey])
 	}
 	return f.claims
@@ -174,7 +174,7 @@ func (p *popState) roundClaim(c *hotlist.Checkout) *round.Claim {
 		return nil
 	}
 	q, began := &p.req.Query, time.Now()
-	claim := &round.Claim{Queue: p.req.Queue, Partitions: c.Partitions(), Span: p.span, Pop: store.Pop{
+	claim := &round.Claim{Queue: p.req.Queue, Partitions: c.Partitions(), OnlyPushes: c.OnlyPushes(), Span: p.span, Pop: store.Pop{
 		Tenant: p.req.Tenant, Group: q.Group, Budget: p.budget(), LeaseSeconds: q.LeaseSeconds, Worker: p.worker, WorkerName: q.WorkerName, Concurrent: q.Concurrent,
 		AutoAck: q.AutoAck, MaxPartitions: p.partitionLimit(), MaxBytes: bytes, Known: p.known(c.Partitions()...), PartitionIDs: c.IDs(),
 	}}
@@ -248,14 +248,10 @@ func (g *group) throttled() bool {
 	return true
 }
 
-// throttleInterval is the time between the claims of a busy broker's group whose batches are not full. It is the latency
-// that the group pays for fewer and fuller claims.
-const throttleInterval = 20 * time.Millisecond
-
 // startThrottle follows the claims of a round, if they have left no partition ready. The caller holds g.mu.
 func (g *group) startThrottle() {
-	if g.Rounds.Busy() {
-		g.throttle.until = time.Now().Add(throttleInterval)
+	if interval := g.Rounds.For(g.tenant, g.queue).ClaimInterval(); interval > 0 {
+		g.throttle.until = time.Now().Add(interval)
 	}
 }
 

@@ -83,7 +83,7 @@ func setupParking(t *testing.T, adjust ...func(*parts)) *parking {
 	list := hotlist.New(brokertest.Defaults(config.Hotlist{}), hotlist.Deps{Settings: options, Waker: p.hub, Meter: noop.Meter{}})
 	p.svc = deliver.New(flow, deliver.Deps{
 		Store: p.store, Settings: options, HotList: list, Reader: reader, Admission: gate, Hub: p.hub,
-		Rounds:   brokertest.Rounds(gate, brokertest.RoundStore{TakeClaims: func(pushed []store.PushSegment) []*round.Claim { return p.svc.TakeClaims(pushed) }}),
+		Rounds:   brokertest.Rounds(gate, brokertest.RoundStore{TakeClaims: func(r *round.Runner, pushed []store.PushSegment) []*round.Claim { return p.svc.TakeClaims(r, pushed) }}),
 		Registry: settle.NewRegistry(settle.RegistryConfig{Bytes: 1 << 20}), Consumers: deliver.NewConsumers(nil), Maintenance: func() bool { return false },
 		Partitions: memo, IDs: produce.NewIDs(), Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})

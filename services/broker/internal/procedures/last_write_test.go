@@ -27,10 +27,10 @@ func (b *bench) idle(by time.Duration) {
 	b.Exec(`UPDATE queen.log_writes SET written_at = written_at - $1::interval`, by)
 }
 
-// heapOnly returns the number of HOT updates of partitions that a statement makes.
-func (b *popBench) heapOnly(statement string, args ...any) int {
+// partitionRows returns the number of partitions that a statement has "updated" or "hot_updated".
+func (b *popBench) partitionRows(how, statement string, args ...any) int {
 	b.t.Helper()
-	const count = `SELECT pg_stat_get_xact_tuples_hot_updated('queen.log_partitions'::regclass)`
+	count := `SELECT pg_stat_get_xact_tuples_` + how + `('queen.log_partitions'::regclass)`
 	var before, after int
 	b.inTx(func(ctx context.Context, tx pgx.Tx) error {
 		require.NoError(b.t, tx.QueryRow(ctx, count).Scan(&before))
@@ -51,17 +51,17 @@ func TestPushesToIdlePartitionsAreHeapOnlyUpdates(t *testing.T) {
 	const push = `SELECT queen.log_push_one_v1('q', name, 1, $1, -2, 'x') FROM queen.log_partitions`
 	b.idle(5 * time.Second)
 	b.Exec(`VACUUM FULL queen.log_partitions`)
-	require.Equal(t, partitions, b.heapOnly(push, hash(2)))
+	require.Equal(t, partitions, b.partitionRows("hot_updated", push, hash(2)))
 	b.idle(time.Minute)
-	require.Zero(t, b.heapOnly(push, hash(2)))
+	require.Zero(t, b.partitionRows("hot_updated", push, hash(2)))
 }
 
-func TestThePushThatCreatesAPartitionIsAHeapOnlyUpdate(t *testing.T) {
+func TestThePushThatCreatesAPartitionUpdatesNoRow(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	const push = `SELECT queen.log_push_multi_v2('{q}', ARRAY[$1], '{1}', ARRAY[$2::bytea], '{-1}', '{x}', ARRAY[$3::uuid], '{NULL}', NULL, NULL, NULL, 0)`
 	// A push that stalls dates its segment again, so one in many is enough.
-	for try := 0; b.heapOnly(push, fmt.Sprint(try), hash(1), store.DefaultTenant()) == 0; try++ {
+	for try := 0; b.partitionRows("updated", push, fmt.Sprint(try), hash(1), store.DefaultTenant()) > 0; try++ {
 		require.Less(t, try, 200)
 	}
 	b.Exec(`SELECT queen.log_provision_v1(ARRAY[$1, $1]::uuid[], '{q,q}', '{empty,later}')`, store.DefaultTenant())

@@ -45,7 +45,7 @@ func TestAClaimSearchesByNameOnlyWithoutAnID(t *testing.T) {
 	pids := b.partitions(1, "a", "b", "c")
 	b.inTx(func(ctx context.Context, tx pgx.Tx) error {
 		searches := func() (n int) {
-			require.NoError(t, tx.QueryRow(ctx, `SELECT pg_stat_get_xact_numscans('queen.log_partitions_queue_id_name_key'::regclass)`).Scan(&n))
+			require.NoError(t, tx.QueryRow(ctx, `SELECT pg_stat_get_xact_numscans('queen.idx_log_partitions_named_newest'::regclass)`).Scan(&n))
 			return n
 		}
 		before := searches()

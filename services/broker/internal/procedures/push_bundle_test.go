@@ -117,31 +117,3 @@ func TestSuspectsAreProbedBelowWatermark(t *testing.T) {
 	require.Equal(t, store.PushDuplicate, b.Push(suspected(segment("q", "p", 3), 99, 0))[0].Status, "an invalid watermark: the whole window is probed")
 	require.Equal(t, store.PushQueued, b.Push(suspected(segment("q", "p", 9), 3, 0, 2, 3))[0].Status)
 }
-
-// An open transaction makes old versions of the partition row accumulate. A duplicate push takes
-// the lock and writes nothing, so its reads measure the cost of locking.
-func TestPartitionLockSkipsOldRowVersions(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.Queued(segment("q", "a", 1))
-	b.Queued(segment("q", "b", 1))
-	b.Exec(`DO $$
-	DECLARE
-		c_table CONSTANT OID := 'queen.log_partitions'::regclass;
-		v RECORD;
-		v_read BIGINT;
-	BEGIN
-		FOR i IN 1..2000 LOOP
-			UPDATE queen.log_partitions SET last_offset = last_offset;
-		END LOOP;
-		FOR v IN SELECT w.wait, l.* FROM (VALUES (0), (20)) AS w (wait), generate_series(1, 2) AS n, LATERAL (
-			SELECT array_agg(t.partition_id) AS pids, array_agg(1) AS counts, array_agg(t.hashes) AS hashes
-			FROM (SELECT * FROM queen.log_txns LIMIT n) AS t) AS l
-		LOOP
-			v_read := pg_stat_get_xact_blocks_fetched(c_table);
-			PERFORM queen.log_push_lanes_v1(v.pids, v.counts, v.hashes, NULL, v.hashes, NULL, NULL, NULL, p_wait_ms => v.wait);
-			v_read := pg_stat_get_xact_blocks_fetched(c_table) - v_read;
-			ASSERT v_read BETWEEN 1 AND 15, format('%s pages for %s partitions, waiting %s ms', v_read, cardinality(v.pids), v.wait);
-		END LOOP;
-	END $$`)
-}

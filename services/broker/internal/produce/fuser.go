@@ -117,7 +117,7 @@ type Fuser struct {
 // NewFuser builds a Fuser.
 func NewFuser(deps FuserDeps) *Fuser {
 	f := &Fuser{
-		FuserDeps: deps, seed: maphash.MakeSeed(), queue: queue{partitions: make(map[Key]*partition)},
+		FuserDeps: deps, seed: maphash.MakeSeed(), queue: queue{rounds: deps.Rounds, partitions: make(map[Key]*partition)},
 		held: make(chan struct{}, maxAlone), apart: make(chan struct{}, maxAlone),
 		failures: rate.Sometimes{Interval: time.Second}, metrics: newFuserMetrics(deps.Meter),
 	}
@@ -250,8 +250,7 @@ func (f *Fuser) enqueue(b *request, parts []Part) {
 		f.queue.add(&parts[i])
 	}
 	f.queue.mu.Unlock()
-	_, much := f.queue.waiting()
-	f.Rounds.Pushed(len(parts), much)
+	f.queue.start()
 }
 
 // await waits for the outcomes. If nothing was stored for admission's MaxWait, it withdraws the
@@ -283,25 +282,18 @@ func (f *Fuser) withdraw(b *request, parts []Part) {
 	}
 }
 
-// start asks for a round if partitions are ready.
-func (f *Fuser) start() {
-	if some, much := f.queue.waiting(); some {
-		f.Rounds.Pushed(0, much)
-	}
-}
-
 // WritePushes is round.Deps.WritePushes.
 func (f *Fuser) WritePushes(r *round.Round) {
-	bundle, size := f.queue.take(cmp.Or(f.BundleMax, BundleMaxDefault))
+	bundle, size := f.queue.take(r.Runner(), cmp.Or(f.BundleMax, BundleMaxDefault))
 	if len(bundle) == 0 {
 		return
 	}
-	f.start()
+	f.queue.start()
 	w := &writer{Fuser: f, ctx: bundle[0].ctx(), splits: new(atomic.Int32)}
 	if size < largeBundle {
 		w.round = r
 	} else {
-		f.Rounds.StartBeside() // for the acks and claims
+		r.Runner().StartBeside() // for the acks and claims
 	}
 	w.write(bundle)
 }

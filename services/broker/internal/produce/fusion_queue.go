@@ -16,14 +16,39 @@ type partition struct {
 	waiting  []*Part
 	bytes    int // size of the waiting parts
 	inFlight bool
+	line     *line // in which it is ready, or was last
 }
 
 // queue holds the parts that wait for a round.
 type queue struct {
-	mu         sync.Mutex // protects the fields below and the partitions; never held during a write
+	rounds *round.Runner
+
+	mu         sync.Mutex // protects the fields below, the partitions and the lines; never held during a write
 	partitions map[Key]*partition
-	ready      []*partition // partitions with parts, not in flight, in order of arrival
-	bytes      int          // size of the waiting parts in ready
+	lines      []*line
+}
+
+// line holds the partitions that are ready for the rounds of one Runner.
+type line struct {
+	runner *round.Runner
+	ready  []*partition // partitions with parts, not in flight, in order of arrival
+	bytes  int          // size of their waiting parts
+	added  int          // parts of which the Runner has not been told
+}
+
+// lineOf returns the line of a Runner. The caller holds q.mu.
+func (q *queue) lineOf(r *round.Runner) *line {
+	i := slices.IndexFunc(q.lines, func(l *line) bool { return l.runner == r })
+	if i < 0 {
+		i, q.lines = len(q.lines), append(q.lines, &line{runner: r})
+	}
+	return q.lines[i]
+}
+
+// makeReady appends a partition to the line of its queue. The caller holds q.mu.
+func (q *queue) makeReady(l *partition) {
+	l.line = q.lineOf(q.rounds.For(l.Tenant, l.Queue))
+	l.line.ready, l.line.bytes = append(l.line.ready, l), l.line.bytes+l.bytes
 }
 
 // add appends a part to its partition. The caller holds q.mu.
@@ -32,15 +57,12 @@ func (q *queue) add(p *Part) {
 	if l == nil {
 		l = &partition{Key: p.Key}
 		q.partitions[p.Key] = l
+		q.makeReady(l)
 	}
 	l.waiting = append(l.waiting, p)
 	l.bytes += p.bytes
-	if l.inFlight {
-		return
-	}
-	q.bytes += p.bytes
-	if len(l.waiting) == 1 {
-		q.ready = append(q.ready, l)
+	if l.line.added++; !l.inFlight {
+		l.line.bytes += p.bytes
 	}
 }
 
@@ -59,10 +81,10 @@ func (q *queue) withdraw(p *Part) bool {
 	l.waiting = slices.Delete(l.waiting, i, i+1)
 	l.bytes -= p.bytes
 	if !l.inFlight {
-		q.bytes -= p.bytes
+		l.line.bytes -= p.bytes
 	}
 	if len(l.waiting) == 0 && !l.inFlight {
-		q.ready = slices.DeleteFunc(q.ready, func(r *partition) bool { return r == l })
+		l.line.ready = slices.DeleteFunc(l.line.ready, func(r *partition) bool { return r == l })
 		delete(q.partitions, l.Key)
 	}
 	return true
@@ -71,30 +93,35 @@ func (q *queue) withdraw(p *Part) bool {
 // parallelBytes of waiting parts are worth a further round, so that packing and writing overlap.
 const parallelBytes = 96 << 10
 
-// waiting reports whether partitions are ready, and whether they are enough for a further round.
-func (q *queue) waiting() (some, much bool) {
+// start asks for a round of each Runner that has new parts or ready partitions.
+func (q *queue) start() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.ready) > 0, q.bytes >= parallelBytes || len(q.ready) >= round.Full
+	for _, l := range q.lines {
+		if l.added > 0 || len(l.ready) > 0 {
+			l.runner.Pushed(l.added, l.bytes >= parallelBytes || len(l.ready) >= round.Full)
+			l.added = 0
+		}
+	}
 }
 
-// take moves ready partitions into a bundle, and returns it with its size before compression.
-func (q *queue) take(most int) (bundle []*pendingSegment, size int) {
+// take moves a Runner's ready partitions into a bundle, and returns it with its size before compression.
+func (q *queue) take(r *round.Runner, most int) (bundle []*pendingSegment, size int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	n := 0
-	for n < len(q.ready) && n < most {
-		l := q.ready[n]
+	line, n := q.lineOf(r), 0
+	for n < len(line.ready) && n < most {
+		l := line.ready[n]
 		if n > 0 && size+l.waiting[0].bytes > MaxBundleBytes {
 			break
 		}
-		q.bytes -= l.bytes
+		line.bytes -= l.bytes
 		seg := l.takeSegment(MaxBundleBytes - size)
 		size += seg.bytes
 		bundle = append(bundle, seg)
 		n++
 	}
-	q.ready = slices.Delete(q.ready, 0, n)
+	line.ready = slices.Delete(line.ready, 0, n)
 	return bundle, size
 }
 
@@ -132,8 +159,7 @@ func (q *queue) complete(bundle []*pendingSegment) {
 			delete(q.partitions, l.Key)
 			continue
 		}
-		q.ready = append(q.ready, l)
-		q.bytes += l.bytes
+		q.makeReady(l)
 	}
 }
 

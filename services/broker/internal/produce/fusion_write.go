@@ -397,7 +397,7 @@ func (w *writer) complete(bundle ...*pendingSegment) {
 		}
 	}
 	w.queue.complete(over)
-	w.start()
+	w.queue.start()
 	for _, seg := range over {
 		seg.settle()
 	}

@@ -76,7 +76,11 @@ func (r *Runner) Ack(ctx context.Context, rows []store.AckRow) ([]AckResult, err
 	ctx, deadline := context.WithoutCancel(ctx), time.Now().Add(ackDeadline)
 
 	if len(rows) <= maxAcks {
-		a := r.ackInRound(ctx, rows)
+		runner := r
+		if slices.ContainsFunc(rows, func(row store.AckRow) bool { return r.slow.partitions.Contains(row.PartitionID) }) {
+			runner = r.slow.runner
+		}
+		a := runner.ackInRound(ctx, rows)
 		if a.err == nil || errors.Is(a.err, limits.ErrOverloaded) || sqlcall.Ambiguous(a.err) {
 			return resultsOf(len(rows), a.acked, a.err), nil
 		}

@@ -12,6 +12,13 @@
 // briefly for them. The ack of a group that has no further messages starts no round for ackWait, because
 // nothing waits for it and a push will often carry it.
 //
+// # Slow queues
+//
+// An old snapshot keeps every version of a partition's row and of its cursors, and an update that leaves its page reads
+// them all. Now and then the Runner counts the versions of some rows that it has just written. A queue whose row has many
+// is slow until they are gone. Slow queues have a second Runner, so that they delay no other queue. It waits longer for
+// pushes and claims less often, because fewer writes also add fewer versions.
+//
 // # What runs beside the rounds
 //
 // A round skips locked rows, and waits for any other lock for 50 ms at most (invariant no-head-of-line-blocking).

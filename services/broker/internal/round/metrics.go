@@ -40,7 +40,7 @@ type period struct {
 	took, length  time.Duration
 }
 
-func newMetrics(meter metric.Meter) *metrics {
+func newMetrics(meter metric.Meter, slow *slowQueues) *metrics {
 	claims := meters.NewAtomic(meter, "queen.pop.fusion.claims", "Pops that rounds claimed for, by outcome.")
 	m := &metrics{
 		ackRounds:   meters.NewAtomic(meter, "queen.ack.fusion.commits", "Rounds that carried acks of whole batches.").With(),
@@ -53,7 +53,9 @@ func newMetrics(meter metric.Meter) *metrics {
 	rate := g.Float("queen.admission.trains_per_s", "", "Rounds per second.")
 	parts := g.Float("queen.admission.txn_per_train", "", "Segments, acknowledged batches and claims of an average round.")
 	millis := g.Float("queen.admission.cycle_ms", "", "Duration of an average round, in milliseconds.")
+	slowCount := g.Int("queen.slow_queues", "", "Queues that an old snapshot has slowed.")
 	g.Observe(func(_ context.Context, o meters.Observer) {
+		o.Int(slowCount, int64(len(*slow.queues.Load())))
 		p := m.recent()
 		o.Float(rate, float64(p.rounds)/max(p.length, gaugePeriod).Seconds())
 		o.Float(parts, float64(p.parts)/float64(max(p.rounds, 1)))

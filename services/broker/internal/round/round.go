@@ -27,6 +27,7 @@ type Claim struct {
 	store.Pop
 	Queue      string
 	Partitions []string   // the candidates
+	OnlyPushes bool       // they are probably empty but for the round's pushes
 	Span       trace.Span // of the request; may be nil
 	// Done is called once, on the goroutine of the round. It must not block.
 	Done func(err error)
@@ -61,7 +62,7 @@ type Work struct {
 func (t *Round) Commit(ctx context.Context, segments []store.PushSegment, spans *dbcall.SpanSet) ([]store.PushVerdict, error) {
 	r := t.runner
 	t.committed = true
-	w := &Work{Segments: segments, Claims: r.TakeClaims(segments)}
+	w := &Work{Segments: segments, Claims: r.TakeClaims(r, segments)}
 	acks := r.takeAcks(len(w.Segments)+len(w.Claims) > 0)
 	for _, a := range acks {
 		w.Acks = append(w.Acks, a.rows...)
@@ -100,6 +101,7 @@ func (r *Runner) commit(ctx context.Context, w *Work, spans *dbcall.SpanSet) err
 	dbcall.FailSpan(ctx, err)
 	if err == nil {
 		r.Admission.Commit()
+		r.observe(w)
 	}
 	r.record(ctx, w, time.Since(began), err)
 	return err
@@ -117,6 +119,9 @@ func (t *Round) finishClaims(w *Work, err error) {
 		c.Done(err)
 	}
 }
+
+// Runner returns the Runner whose work the round takes.
+func (t *Round) Runner() *Runner { return t.runner }
 
 // ClaimedBy returns the groups that claimed from a partition after the round's pushes, and so know of those.
 func (t *Round) ClaimedBy(partition uuid.UUID) []string { return t.claimedBy[partition] }

@@ -27,6 +27,7 @@ const (
 type Store interface {
 	Commit(ctx context.Context, w *Work) error
 	AckWhole(ctx context.Context, rows []store.AckRow) ([]store.BatchOutcome, error)
+	VersionPages(ctx context.Context, rows []Sample) ([]int64, error)
 }
 
 // Deps holds the dependencies of a Runner.
@@ -34,16 +35,16 @@ type Deps struct {
 	Store     Store
 	Admission *limits.Admission
 	// WritePushes takes the next bundle, if there is one, and passes it to Round.Commit. TakeClaims returns the claims to
-	// make after the given pushes. The Runner calls neither until it is told of work.
+	// make after the given pushes. Both take only the work of that Runner, which calls neither until it is told of work.
 	WritePushes func(r *Round)
-	TakeClaims  func(pushed []store.PushSegment) []*Claim
+	TakeClaims  func(r *Runner, pushed []store.PushSegment) []*Claim
 	// Drained reports whether a group has no messages beyond its lease on a partition.
 	Drained func(partition uuid.UUID, group string) bool
 	Calls   *dbcall.Recorder
 	Meter   metric.Meter
 }
 
-// Runner runs the rounds of a broker. It is safe for concurrent use, and holds no goroutine while there is no work.
+// Runner runs the rounds of a broker, or those of its slow queues. It is safe for concurrent use, and holds no goroutine while there is no work.
 type Runner struct {
 	Deps
 	// concurrency limits the rounds that run at once, not counting slow ones. As many may run beside them.
@@ -51,6 +52,7 @@ type Runner struct {
 	metrics     *metrics
 	acks        ackQueue
 	load        load
+	slow        *slowQueues
 
 	mu            sync.Mutex // protects the fields below; no other lock is taken under it
 	running       int        // rounds that count against concurrency
@@ -63,7 +65,10 @@ type Runner struct {
 
 // New builds a Runner for some concurrent rounds, or with 0 for as many as there are processors.
 func New(concurrency int, deps Deps) *Runner {
-	return &Runner{Deps: deps, concurrency: cmp.Or(concurrency, runtime.GOMAXPROCS(0)), metrics: newMetrics(deps.Meter)}
+	concurrency, slow := cmp.Or(concurrency, runtime.GOMAXPROCS(0)), newSlowQueues()
+	m := newMetrics(deps.Meter, slow)
+	slow.runner = &Runner{Deps: deps, concurrency: concurrency, metrics: m, slow: slow}
+	return &Runner{Deps: deps, concurrency: concurrency, metrics: m, slow: slow}
 }
 
 // Start announces work for the next round. It does not block.
@@ -174,6 +179,11 @@ const (
 	busyGather = 10 * time.Millisecond
 	// quietGather limits it unless the Runner is busy. A producer nearby that sends one message after the other needs less.
 	quietGather = time.Millisecond
+	// slowGather limits it for slow queues, whose every write makes the later ones more expensive.
+	slowGather = 40 * time.Millisecond
+	// busyClaims and slowClaims are the values of ClaimInterval.
+	busyClaims = 20 * time.Millisecond
+	slowClaims = 50 * time.Millisecond
 )
 
 // load follows the pushes of the last rounds. Rounds grow only while requests queue up for the database.
@@ -219,8 +229,20 @@ func (l *load) record(pushes int, took time.Duration) {
 	l.ended, l.took, l.expected = time.Now(), took, pushes+l.waiting
 }
 
-// Busy reports whether the database is the bottleneck, so that larger calls are worth a delay.
-func (r *Runner) Busy() bool {
+// ClaimInterval returns the time between the claims of a group whose batches are not full, or 0. It is the latency that the
+// group pays for fewer and fuller claims.
+func (r *Runner) ClaimInterval() time.Duration {
+	switch {
+	case r.isSlow():
+		return slowClaims
+	case r.busy():
+		return busyClaims
+	}
+	return 0
+}
+
+// busy reports whether the database is the bottleneck, so that larger calls are worth a delay.
+func (r *Runner) busy() bool {
 	l := &r.load
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -231,8 +253,10 @@ func (r *Runner) Busy() bool {
 // otherwise alternate with the others in rounds of half the size. A single producer has nobody to wait for.
 func (r *Runner) gather() {
 	l, gathered, limit := &r.load, make(chan struct{}), busyGather
-	if !r.Busy() {
-		limit = min(limit, quietGather)
+	if r.isSlow() {
+		limit = slowGather
+	} else if !r.busy() {
+		limit = quietGather
 	}
 	l.mu.Lock()
 	wait := min(gatherRounds*l.took, limit) - time.Since(l.ended)

@@ -49,7 +49,7 @@ func newFake(t *testing.T) *fake {
 	f := &fake{t: t, gate: gate}
 	f.Runner = round.New(1, round.Deps{
 		Store: f, Admission: gate, Meter: noop.Meter{},
-		WritePushes: func(*round.Round) {}, TakeClaims: func([]store.PushSegment) []*round.Claim { return nil },
+		WritePushes: func(*round.Round) {}, TakeClaims: func(*round.Runner, []store.PushSegment) []*round.Claim { return nil },
 		Drained: func(_ uuid.UUID, group string) bool { return group == "drained" },
 	})
 	return f
@@ -81,6 +81,10 @@ func (f *fake) Commit(_ context.Context, w *round.Work) error {
 
 func (f *fake) AckWhole(_ context.Context, rows []store.AckRow) ([]store.BatchOutcome, error) {
 	return outcomes(rows), f.write(call{acks: len(rows), alone: true}, rows)
+}
+
+func (f *fake) VersionPages(_ context.Context, rows []round.Sample) ([]int64, error) {
+	return make([]int64, len(rows)), nil
 }
 
 func outcomes(rows []store.AckRow) (out []store.BatchOutcome) {

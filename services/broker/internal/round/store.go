@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/google/uuid"
@@ -14,12 +15,13 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/segment"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
 const (
-	claimStatement = `SELECT * FROM queen.log_pop_round_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16)`
+	claimStatement = `SELECT * FROM queen.log_pop_round_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18)`
 
 	codeSerialization = "40001"
 )
@@ -46,10 +48,19 @@ func (db DB) Commit(ctx context.Context, w *Work) error {
 			w.Acked = store.QueueAckWhole(&batch, w.Acks)
 		}
 		if len(w.Claims) > 0 {
-			batch.Queue(claimStatement, claimArguments(w.Claims)...).Query(w.readClaims)
+			stored := w.storedSegments()
+			batch.Queue(claimStatement, append(claimArguments(w.Claims), w.storedArguments(stored)...)...).Query(
+				func(rows pgx.Rows) error { return w.readClaims(rows, stored) })
 		}
 		return conn.SendBatch(ctx, &batch).Close()
 	})
+}
+
+// VersionPages returns, for each sample, how many pages hold versions of its row.
+func (db DB) VersionPages(ctx context.Context, rows []Sample) (pages []int64, err error) {
+	ids, groups := column(rows, func(s Sample) uuid.UUID { return s.Partition }), column(rows, func(s Sample) string { return s.Group })
+	err = sqlcall.ForAll(db.Pool).Row(ctx, "count row versions", `SELECT queen.log_version_pages_v1($1, $2)`, []any{ids, groups}, &pages)
+	return pages, err
 }
 
 // abortedBy returns an error that says to repeat a call whose transaction another statement has aborted.
@@ -57,11 +68,11 @@ func abortedBy(cause error) error {
 	return &pgconn.PgError{Severity: "ERROR", Code: codeSerialization, Message: "the round was aborted: " + cause.Error()}
 }
 
-// column returns one value of each claim, as an array argument.
-func column[T any](claims []*Claim, value func(*Claim) T) []T {
-	values := make([]T, len(claims))
-	for i, c := range claims {
-		values[i] = value(c)
+// column returns one value of each row, as an array argument.
+func column[R, T any](rows []R, value func(R) T) []T {
+	values := make([]T, len(rows))
+	for i, row := range rows {
+		values[i] = value(row)
 	}
 	return values
 }
@@ -106,6 +117,33 @@ func claimArguments(claims []*Claim) []any {
 	}
 }
 
+// storedSegments returns the position of the segment that each claim is after, or nil unless that is all that they are after.
+func (w *Work) storedSegments() (positions []int) {
+	if slices.ContainsFunc(w.Claims, func(c *Claim) bool { return !c.OnlyPushes || len(c.Partitions) != 1 }) {
+		return nil
+	}
+	for _, c := range w.Claims {
+		i := slices.IndexFunc(w.Segments, func(s store.PushSegment) bool {
+			return s.Partition == c.Partitions[0] && s.Queue == c.Queue && s.Tenant == c.Tenant
+		})
+		if i < 0 {
+			return nil
+		}
+		positions = append(positions, i)
+	}
+	return positions
+}
+
+func (w *Work) storedArguments(positions []int) []any {
+	var counts, sizes []int32 // NULL without positions
+	for _, i := range positions {
+		s := &w.Segments[i]
+		decoded, _, _ := segment.DecodedSize(s.Blob) // this broker has packed it
+		counts, sizes = append(counts, narrow(s.Count)), append(sizes, narrow(max(int64(decoded), int64(len(s.Blob)))))
+	}
+	return []any{counts, sizes}
+}
+
 // claimRow is a row of log_pop_round_v2.
 type claimRow struct {
 	candidate                   int32
@@ -119,22 +157,26 @@ type claimRow struct {
 
 var errOutOfOrder = errors.New("the rows of the claims are out of order") // only a wrong query plan could cause this
 
-func (w *Work) readClaims(rows pgx.Rows) error {
-	for _, c := range w.Claims {
-		c.Result, c.Declined = store.PopResult{}, ForGroup
+func (w *Work) readClaims(rows pgx.Rows, stored []int) error {
+	starts := make([]int, len(w.Claims)+1) // the position of each claim's first candidate
+	for i, c := range w.Claims {
+		c.Result, c.Declined, starts[i+1] = store.PopResult{}, ForGroup, starts[i]+len(c.Partitions)
 	}
 	var r claimRow
-	claims, before, last := w.Claims, 0, int32(0) // before counts the candidates of earlier claims
+	last := make([]int32, len(w.Claims)) // the candidate of each claim's latest row
 	_, err := pgx.ForEachRow(rows, []any{&r.candidate, &r.state, &r.id, &r.lastOffset, &r.attempt, &r.base, &r.start, &r.take, &r.count, &r.at, &r.blob}, func() error {
-		if r.candidate < last {
+		n := sort.SearchInts(starts, int(r.candidate)) - 1
+		if r.candidate < last[n] {
 			return errOutOfOrder
 		}
-		for int(r.candidate) > before+len(claims[0].Partitions) {
-			claims, before = claims[1:], before+len(claims[0].Partitions)
+		if stored != nil && r.blob == nil {
+			if v := &w.Verdicts[stored[n]]; v.Status == store.PushQueued && v.BaseOffset == r.base.Int64 {
+				r.blob = segment.WithoutKeyID(w.Segments[stored[n]].Blob)
+			}
 		}
-		first := r.candidate > last
-		last = r.candidate
-		return r.addTo(claims[0], claims[0].Partitions[int(r.candidate)-before-1], first)
+		first := r.candidate > last[n]
+		last[n] = r.candidate
+		return r.addTo(w.Claims[n], w.Claims[n].Partitions[int(r.candidate)-starts[n]-1], first)
 	})
 	return err
 }

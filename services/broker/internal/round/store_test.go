@@ -161,11 +161,21 @@ func TestARoundClaimsWhatAClaimAloneWould(t *testing.T) {
 			c := d.randomClaim(random, fmt.Sprint("q", n, "-", i))
 			w.Claims, before = append(w.Claims, c), append(before, d.cursors(c.Queue, "round"))
 		}
+		if n%2 == 1 {
+			for i, c := range w.Claims {
+				c.Partitions, c.PartitionIDs, c.OnlyPushes, c.AutoAck = c.Partitions[:1], c.PartitionIDs[:1], true, c.AutoAck && n%4 == 1
+				if random.IntN(3) > 0 {
+					d.exec(`UPDATE queen.log_consumers AS c SET committed = p.last_offset FROM queen.log_partitions AS p
+						WHERE p.id = c.partition_id AND p.name = 'p0' AND p.queue_id = (SELECT id FROM queen.queues WHERE name = $1)`, c.Queue)
+				}
+				w.Segments, before[i] = append(w.Segments, d.segment(c.Queue, "p0", 1+random.IntN(4))), d.cursors(c.Queue, "round")
+			}
+		}
 		for i, c := range d.commit(&w).Claims {
 			if c.Declined != 0 {
 				declined++
 				require.Empty(t, c.Result.Claimed, c.Queue)
-				require.Equal(t, before[i], d.cursors(c.Queue, "round"), c.Queue)
+				require.Equal(t, d.cursors(c.Queue, "list"), d.cursors(c.Queue, "round"), c.Queue)
 				continue
 			}
 			twin := c.Pop
@@ -179,6 +189,34 @@ func TestARoundClaimsWhatAClaimAloneWould(t *testing.T) {
 	}
 	require.Greater(t, served, 60)
 	require.Greater(t, declined, 20)
+}
+
+func TestASegmentThatTheRoundHasStoredIsNotRead(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	d.register("q", "g")
+	afterPush := func(s store.PushSegment) (*round.Work, []store.Popped) {
+		c := claim("q", "g", s.Partition)
+		c.OnlyPushes = true
+		w := d.commit(&round.Work{Segments: []store.PushSegment{s}, Claims: []*round.Claim{c}})
+		d.exec(`UPDATE queen.log_consumers SET committed = batch_end, batch_end = NULL, worker_id = NULL`)
+		return w, c.Result.Claimed
+	}
+	first, _ := afterPush(d.segment("q", "p", 2))
+
+	// A claim that reads the table gets no message.
+	d.exec(`CREATE FUNCTION queen.hide() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+		CREATE TRIGGER hide BEFORE INSERT ON queen.log_segments FOR EACH ROW EXECUTE FUNCTION queen.hide()`)
+	w, got := afterPush(d.segment("q", "p", 3))
+	require.Equal(t, []store.PoppedSegment{{
+		Base: 2, Take: 3, Count: 3, CreatedAt: w.Verdicts[0].CreatedAt.UTC().Format(store.CreatedAtLayout), Blob: w.Segments[0].Blob,
+	}}, got[0].Segments)
+	d.exec(`DROP TRIGGER hide ON queen.log_segments`)
+
+	other := d.commit(&round.Work{Segments: []store.PushSegment{d.segment("q", "p", 2)}})
+	w, got = afterPush(first.Segments[0])
+	require.Equal(t, store.PushDuplicate, w.Verdicts[0].Status)
+	require.Equal(t, other.Segments[0].Blob, got[0].Segments[0].Blob, "an earlier segment of the same size is not taken for the one that was not stored")
 }
 
 func TestOneTransactionAcksABatchAndClaimsThePushAfterIt(t *testing.T) {
