@@ -103,10 +103,11 @@ func (c *pass) tolerate(ctx context.Context, err error) error {
 }
 
 func (c *pass) makePlan(ctx context.Context) (err error) {
+	began := time.Now()
 	if c.plan, err = c.session.Plan(ctx); err != nil {
 		return fmt.Errorf("read the plan: %w", err)
 	}
-	c.planned = c.plan.Now
+	c.planned, c.report.Planning = c.plan.Now, time.Since(began)
 	c.metrics.plan(c.plan)
 	return nil
 }

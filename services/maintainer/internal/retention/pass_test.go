@@ -74,7 +74,7 @@ func TestCadenceIsFromStartToStart(t *testing.T) {
 		"overruns its end": {7 * time.Second, []time.Duration{0, 7 * time.Second}},
 	} {
 		bubbleCase(t, name, Config{}, func(t *testing.T, b *fixture) {
-			b.db.cost["Plan"] = tc.takes
+			b.db.cost["TryLock"] = tc.takes
 			b.run(13 * time.Second)
 			require.Equal(t, tc.want, since(b.began, b.db.named("TryLock"))[:len(tc.want)])
 		})
@@ -451,4 +451,25 @@ func TestCleanupTimeoutShrinksTheStep(t *testing.T) {
 		require.EqualValues(t, 2, report.Phase(PhaseRescan).TimedOut)
 		require.Equal(t, b.cfg.BatchSize/8, l.cleanup.rows)
 	})
+}
+
+func TestIntervalFollowsTheOverheadOfPasses(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		call           string
+		cost, interval time.Duration
+	}{
+		"a quick plan":   {"Plan", 100 * time.Millisecond, 5 * time.Second},
+		"a slow plan":    {"Plan", time.Second, 20 * time.Second},
+		"a slow purge":   {"PurgeMetrics", time.Second, 20 * time.Second},
+		"up to a minute": {"Plan", 4 * time.Second, time.Minute},
+	} {
+		bubbleCase(t, name, Config{Interval: 5 * time.Second}, func(t *testing.T, b *fixture) {
+			b.db.cost[c.call] = c.cost
+			b.run(2 * time.Minute)
+			passes := b.db.named("TryLock")
+			require.Equal(t, 5*time.Second, passes[1].at.Sub(passes[0].at), "one slow pass changes nothing")
+			require.Equal(t, c.interval, passes[2].at.Sub(passes[1].at))
+		})
+	}
 }

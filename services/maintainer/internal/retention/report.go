@@ -22,10 +22,11 @@ const (
 
 // Report describes what one pass did or, from DryRun, would do.
 type Report struct {
-	Began   time.Time
-	Elapsed time.Duration
-	Phases  []Phase // the phases that ran, in order
-	Queues  []Queue // the queues that were examined, sorted by name
+	Began    time.Time
+	Elapsed  time.Duration
+	Planning time.Duration // the part of Elapsed that reading the plan took
+	Phases   []Phase       // the phases that ran, in order
+	Queues   []Queue       // the queues that were examined, sorted by name
 }
 
 // Phase is the result of one phase of a pass.
@@ -64,6 +65,9 @@ func (r Report) Phase(name string) Phase {
 	}
 	return r.Phases[i]
 }
+
+// overhead returns the time of the work that every pass has. It grows while an old snapshot keeps deleted rows in its way.
+func (r Report) overhead() time.Duration { return r.Planning + r.Phase(PhaseMetrics).Elapsed }
 
 // Deleted reports whether the pass deleted anything.
 func (r Report) Deleted() bool {

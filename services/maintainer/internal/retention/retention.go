@@ -52,17 +52,26 @@ func newRetention(cfg Config, deps Deps, open opener, led leaderCheck) *Retentio
 	}
 }
 
+// The overhead of passes takes one part in overheadShare of the time at most, unless their interval would exceed maxStretchedInterval.
+const (
+	overheadShare        = 20
+	maxStretchedInterval = time.Minute
+)
+
 // Run runs a pass every Interval until ctx ends. Errors are logged and do not stop it. If a pass
 // runs out of time while deleting, the next one starts immediately.
 func (r *Retention) Run(ctx context.Context) error {
 	l := r.newLeader()
 	defer l.close(ctx)
 	j := newPassLog(r.log)
+	var before time.Duration // the overhead of the pass before
 	for ctx.Err() == nil {
 		began := time.Now()
 		report, err := l.pass(ctx)
 		j.pass(ctx, report, err)
-		next := began.Add(r.cfg.Interval)
+		// One slow pass says little, so the interval follows the faster of the last two.
+		next := began.Add(max(r.cfg.Interval, min(overheadShare*min(before, report.overhead()), maxStretchedInterval)))
+		before = report.overhead()
 		if err == nil && report.backlog() {
 			next = time.Now()
 		}
