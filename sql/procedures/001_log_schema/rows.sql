@@ -5,7 +5,7 @@
 -- a row by epoch, which rises with every 64th write, so a lookup passes only the versions of one epoch wherever they are stored.
 --
 -- The indexes begin with a hash of the key, and the key itself is compared in a form that no index serves. The planner
--- thus has no other index to choose. The CASE keeps its estimate high, or LIMIT would not favour the backward scan.
+-- thus has no other index to choose. It also expects that form to pass nearly all rows, or LIMIT would not favour the backward scan.
 -- The bodies in SQL are inlined.
 --
 -- Locks: only those of a SELECT.
@@ -33,7 +33,7 @@ RETURNS SETOF queen.log_partitions
 LANGUAGE sql STABLE
 AS $$
     SELECT p.* FROM queen.log_partitions AS p
-    WHERE uuid_hash_extended(p.id, 0) = uuid_hash_extended(p_pid, 0) AND CASE WHEN p.id = p_pid THEN TRUE END
+    WHERE uuid_hash_extended(p.id, 0) = uuid_hash_extended(p_pid, 0) AND NULLIF(p.id = p_pid, FALSE) IS NOT NULL
     ORDER BY p.epoch DESC LIMIT 1
 $$;
 
@@ -43,7 +43,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT p.* FROM queen.log_partitions AS p
     WHERE queen.log_key_v1(p.queue_id, p.name) = queen.log_key_v1(p_queue_id, p_name)
-      AND CASE WHEN p.queue_id = p_queue_id AND p.name = p_name THEN TRUE END
+      AND NULLIF(p.queue_id = p_queue_id AND p.name = p_name, FALSE) IS NOT NULL
     ORDER BY p.epoch DESC LIMIT 1
 $$;
 
@@ -55,7 +55,7 @@ AS $$
     SELECT x.id, x.last_offset, x.written_at
     FROM (
         SELECT p.id, p.last_offset, p.written_at, p.xmin FROM queen.log_partitions AS p
-        WHERE queen.log_key_v1(p.queue_id, p.name) = queen.log_key_v1(p_queue_id, p_name) AND CASE WHEN p.queue_id = p_queue_id AND p.name = p_name THEN TRUE END
+        WHERE queen.log_key_v1(p.queue_id, p.name) = queen.log_key_v1(p_queue_id, p_name) AND NULLIF(p.queue_id = p_queue_id AND p.name = p_name, FALSE) IS NOT NULL
         ORDER BY p.epoch DESC LIMIT 1) AS x
     WHERE x.xmin = pg_current_xact_id_if_assigned()::xid AND x.written_at >= now()
 $$;
@@ -66,7 +66,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT c.* FROM queen.log_consumers AS c
     WHERE queen.log_key_v1(c.partition_id, c.consumer_group) = queen.log_key_v1(p_pid, p_group)
-      AND CASE WHEN c.partition_id = p_pid AND c.consumer_group = p_group THEN TRUE END
+      AND NULLIF(c.partition_id = p_pid AND c.consumer_group = p_group, FALSE) IS NOT NULL
     ORDER BY c.epoch DESC LIMIT 1
 $$;
 
@@ -78,7 +78,7 @@ RETURNS TABLE (r_row TID, r_epoch BIGINT)
 LANGUAGE sql STABLE
 AS $$
     SELECT p.ctid, p.epoch FROM queen.log_partitions AS p
-    WHERE uuid_hash_extended(p.id, 0) = uuid_hash_extended(p_pid, 0) AND CASE WHEN p.id = p_pid THEN TRUE END
+    WHERE uuid_hash_extended(p.id, 0) = uuid_hash_extended(p_pid, 0) AND NULLIF(p.id = p_pid, FALSE) IS NOT NULL
     ORDER BY p.epoch DESC LIMIT 1
 $$;
 
@@ -88,7 +88,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT c.ctid, c.epoch FROM queen.log_consumers AS c
     WHERE queen.log_key_v1(c.partition_id, c.consumer_group) = queen.log_key_v1(p_pid, p_group)
-      AND CASE WHEN c.partition_id = p_pid AND c.consumer_group = p_group THEN TRUE END
+      AND NULLIF(c.partition_id = p_pid AND c.consumer_group = p_group, FALSE) IS NOT NULL
     ORDER BY c.epoch DESC LIMIT 1
 $$;
 
@@ -112,7 +112,7 @@ RETURNS BOOLEAN
 LANGUAGE sql STABLE
 AS $$
     SELECT uuid_hash_extended(p.id, 0) = uuid_hash_extended(p_pid, 0) AND p.epoch >= queen.log_partition_epoch_v1(p_pid)
-       AND CASE WHEN p.id = p_pid THEN TRUE END
+       AND NULLIF(p.id = p_pid, FALSE) IS NOT NULL
 $$;
 
 CREATE OR REPLACE FUNCTION queen.log_cursor_epoch_v1(p_pid UUID, p_group TEXT)
@@ -131,7 +131,7 @@ RETURNS BOOLEAN
 LANGUAGE sql STABLE
 AS $$
     SELECT queen.log_key_v1(c.partition_id, c.consumer_group) = queen.log_key_v1(p_pid, p_group)
-       AND c.epoch >= queen.log_cursor_epoch_v1(p_pid, p_group) AND CASE WHEN c.partition_id = p_pid AND c.consumer_group = p_group THEN TRUE END
+       AND c.epoch >= queen.log_cursor_epoch_v1(p_pid, p_group) AND NULLIF(c.partition_id = p_pid AND c.consumer_group = p_group, FALSE) IS NOT NULL
 $$;
 
 -- Returns, for each partition, how many pages hold versions of its row or, if that is more, of a group's cursor there. The check

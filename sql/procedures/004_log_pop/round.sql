@@ -36,7 +36,7 @@ AS $$
            OR k.retry_at IS NOT NULL OR k.halted_offset IS NOT NULL
     FROM queen.log_consumers AS k
     WHERE queen.log_key_v1(k.partition_id, k.consumer_group) = queen.log_key_v1(p_pid, p_group)
-      AND CASE WHEN k.partition_id = p_pid AND k.consumer_group = p_group THEN TRUE END
+      AND NULLIF(k.partition_id = p_pid AND k.consumer_group = p_group, FALSE) IS NOT NULL
     ORDER BY k.epoch DESC LIMIT 1
 $$;
 

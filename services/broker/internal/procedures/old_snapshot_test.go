@@ -122,7 +122,6 @@ func (b *agedBench) check(state string) {
 		b.alone()
 	}
 	for name, pages := range b.pages {
-		b.t.Logf("%s, %s: %v", state, name, pages)
 		assert.Positive(b.t, slices.Max(pages), "%s, %s", state, name)
 		assert.Less(b.t, slices.Sorted(slices.Values(pages))[len(pages)/2], int64(100), "%s, %s: %v", state, name, pages)
 		assert.Less(b.t, slices.Min(pages[6:]), int64(100), "%s, %s: %v", state, name, pages)
