@@ -1,4 +1,4 @@
-// A worker on pg-boss with strict order per key. docs/internals/benchmarks.md explains its settings.
+// A worker on pg-boss with strict order per key. Repeat the tuning of its settings when you change the load or the version.
 
 import { createRequire } from "node:module";
 import { PgBoss } from "pg-boss";
@@ -22,8 +22,11 @@ const handled = report({ version: `${version}, Node.js ${process.versions.node}`
 await boss.work<Payload>(
   queue,
   {
+    // Each fetch reads all waiting jobs to find the first of each key, so small batches are slower.
     batchSize: 5000,
+    // A second fetch at the same time raises PostgreSQL's time per job, and not the throughput.
     localConcurrency: 1,
+    // The worker fetches again at once after a full batch or an insert. The interval is the shortest allowed.
     burstWhenBatchFull: true,
     pollingIntervalSeconds: 0.5,
     notifyPollingIntervalSeconds: 0.5,
