@@ -74,8 +74,9 @@ func TestQueueWithManyOldVersionsHasRoundsOfItsOwn(t *testing.T) {
 		}
 		ack := func(partition uuid.UUID) time.Duration {
 			began := time.Now()
-			_, err := rounds.Ack(context.Background(), []store.AckRow{{PartitionID: partition}})
-			assert.NoError(t, err)
+			if _, err := rounds.Ack(context.Background(), []store.AckRow{{PartitionID: partition}}); err != nil {
+				t.Error(err)
+			}
 			return time.Since(began)
 		}
 

@@ -112,7 +112,7 @@ func (s *Service) leave(ctx context.Context) {
 	if s.lease.confirmed {
 		ctx, cancel := context.WithTimeoutCause(ctx, min(reserve, time.Until(s.stopBy)/2), pgdb.ErrAbandoned)
 		defer cancel()
-		s.sync(ctx, false)
+		_ = s.sync(ctx, false) // otherwise the lease expires
 	}
 	s.lease.end()
 }
