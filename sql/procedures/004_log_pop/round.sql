@@ -40,33 +40,24 @@ AS $$
     ORDER BY k.epoch DESC LIMIT 1
 $$;
 
--- Returns the columns of a cursor from which a request takes p_take messages. p_apart means that it takes from no other.
+-- Returns the lease of p_take messages from p_next on. p_apart means that the request takes from no other cursor.
 CREATE OR REPLACE FUNCTION queen.log_round_lease_v1(
-    l queen.log_consumers, p_take INTEGER, p_attempt INTEGER, p_apart BOOLEAN, p_queue_seconds INTEGER,
+    p_next BIGINT, p_take INTEGER, p_apart BOOLEAN, p_queue_seconds INTEGER,
     p_seconds INTEGER, p_worker TEXT, p_worker_name TEXT, p_concurrent BOOLEAN, p_auto_ack BOOLEAN, p_now TIMESTAMPTZ)
 RETURNS TABLE (
-    committed BIGINT, total_consumed BIGINT, worker_id TEXT, batch_end BIGINT, delivered_end BIGINT, lease_acquired_at TIMESTAMPTZ,
-    lease_expires_at TIMESTAMPTZ, attempt_offset BIGINT, attempt_count INTEGER, expiries INTEGER, first_expiry_at TIMESTAMPTZ,
-    alone BOOLEAN, concurrent BOOLEAN, worker_name TEXT, auto_acked BIGINT[], writes BIGINT, epoch BIGINT)
+    worker_id TEXT, batch_end BIGINT, lease_acquired_at TIMESTAMPTZ, lease_expires_at TIMESTAMPTZ, alone BOOLEAN, concurrent BOOLEAN,
+    worker_name TEXT, auto_acked BIGINT[])
 LANGUAGE sql STABLE
 AS $$
-    SELECT CASE WHEN p_auto_ack THEN l.committed + p_take ELSE l.committed END,
-           CASE WHEN p_auto_ack THEN l.total_consumed + p_take ELSE l.total_consumed END,
-           CASE WHEN NOT p_auto_ack THEN p_worker END,
-           CASE WHEN NOT p_auto_ack THEN l.committed + p_take END,
-           GREATEST(l.delivered_end, CASE WHEN NOT p_auto_ack THEN l.committed + p_take END),
+    SELECT CASE WHEN NOT p_auto_ack THEN p_worker END,
+           CASE WHEN NOT p_auto_ack THEN p_next + p_take - 1 END,
            CASE WHEN NOT p_auto_ack THEN p_now END,
            CASE WHEN NOT p_auto_ack THEN p_now + make_interval(secs =>
                CASE WHEN p_seconds > 0 THEN p_seconds WHEN p_queue_seconds > 0 THEN p_queue_seconds ELSE 60 END) END,
-           CASE WHEN p_auto_ack THEN l.attempt_offset ELSE l.committed + 1 END,
-           CASE WHEN p_auto_ack THEN l.attempt_count ELSE p_attempt END,
-           CASE WHEN p_attempt > 1 THEN l.expiries END,
-           CASE WHEN p_attempt > 1 THEN l.first_expiry_at END,
            CASE WHEN NOT p_auto_ack THEN p_apart AND p_take = 1 AND NOT p_concurrent END,
            p_concurrent,
            CASE WHEN NOT p_auto_ack THEN NULLIF(p_worker_name, '') END,
-           CASE WHEN p_auto_ack THEN ARRAY[hashtextextended(p_worker, 0), l.committed + 1, l.committed + p_take] END,
-           l.writes + 1, queen.log_epoch_v1(l.writes)
+           CASE WHEN p_auto_ack THEN ARRAY[hashtextextended(p_worker, 0), p_next, p_next + p_take - 1] END
 $$;
 
 -- A request is one element of each of p_tenants to p_ends, and of p_worker_names. Its candidates follow those of the request before, up to
@@ -127,10 +118,10 @@ BEGIN
     IF p_stored_counts IS NOT NULL AND FALSE = ALL (p_auto_ack) THEN
         FOR r_ord, r_state, r_pid, r_last_offset, r_attempt, r_base, r_start_idx, r_take, r_msg_count, r_at IN
             UPDATE queen.log_consumers AS l
-            SET (committed, total_consumed, worker_id, batch_end, delivered_end, lease_acquired_at, lease_expires_at, attempt_offset, attempt_count,
-                 expiries, first_expiry_at, alone, concurrent, worker_name, auto_acked, writes, epoch) = (
-                    SELECT * FROM queen.log_round_lease_v1(l, s.take, s.attempt, TRUE, s.lease_time,
-                        p_lease_seconds[s.n], p_workers[s.n], p_worker_names[s.n], p_concurrent[s.n], FALSE, v_now)),
+            SET (worker_id, batch_end, lease_acquired_at, lease_expires_at, alone, concurrent, worker_name, auto_acked) = ROW(lease.*),
+                attempt_offset = s.next, attempt_count = s.attempt,
+                expiries = CASE WHEN s.attempt > 1 THEN l.expiries END, first_expiry_at = CASE WHEN s.attempt > 1 THEN l.first_expiry_at END,
+                delivered_end = GREATEST(l.delivered_end, lease.batch_end), writes = l.writes + 1, epoch = queen.log_epoch_v1(l.writes),
                 failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL, conflated = NULL
             FROM (
                 SELECT r.n, q.lease_time, p.*, c.row_id, c.next, c.attempt, LEAST(p_stored_counts[r.n], p_budgets[r.n]) AS take
@@ -141,6 +132,8 @@ BEGIN
                 WHERE NOT c.special AND c.until IS NULL AND c.next + p_stored_counts[r.n] = p.last_offset + 1
                   AND p_stored_bytes[r.n] + c_overhead * p_stored_counts[r.n] <= p_max_bytes[r.n]) AS s
             CROSS JOIN LATERAL (SELECT k.ctid FROM queen.log_consumers AS k WHERE k.ctid = s.row_id FOR UPDATE SKIP LOCKED) AS locked
+            CROSS JOIN LATERAL queen.log_round_lease_v1(s.next, s.take, TRUE, s.lease_time,
+                p_lease_seconds[s.n], p_workers[s.n], p_worker_names[s.n], p_concurrent[s.n], FALSE, v_now) AS lease
             WHERE l.ctid = locked.ctid
             RETURNING s.n, 'took', s.id, s.last_offset, s.attempt, s.next, 0, s.take, p_stored_counts[s.n], s.written_at
         LOOP
@@ -195,13 +188,18 @@ BEGIN
             WINDOW request AS ()) AS x
     ), leased AS (
         UPDATE queen.log_consumers AS l
-        SET (committed, total_consumed, worker_id, batch_end, delivered_end, lease_acquired_at, lease_expires_at, attempt_offset, attempt_count,
-             expiries, first_expiry_at, alone, concurrent, worker_name, auto_acked, writes, epoch) = (
-                SELECT * FROM queen.log_round_lease_v1(l, s.take, s.attempt, s.apart, s.lease_time,
-                    p_lease_seconds[s.n], p_workers[s.n], p_worker_names[s.n], p_concurrent[s.n], p_auto_ack[s.n], v_now)),
+        SET (worker_id, batch_end, lease_acquired_at, lease_expires_at, alone, concurrent, worker_name, auto_acked) = ROW(lease.*),
+            committed = CASE WHEN p_auto_ack[s.n] THEN l.committed + s.take ELSE l.committed END,
+            total_consumed = CASE WHEN p_auto_ack[s.n] THEN l.total_consumed + s.take ELSE l.total_consumed END,
+            attempt_offset = CASE WHEN p_auto_ack[s.n] THEN l.attempt_offset ELSE s.next END,
+            attempt_count = CASE WHEN p_auto_ack[s.n] THEN l.attempt_count ELSE s.attempt END,
+            expiries = CASE WHEN s.attempt > 1 THEN l.expiries END, first_expiry_at = CASE WHEN s.attempt > 1 THEN l.first_expiry_at END,
+            delivered_end = GREATEST(l.delivered_end, lease.batch_end), writes = l.writes + 1, epoch = queen.log_epoch_v1(l.writes),
             failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL, conflated = NULL
         FROM slices AS s
         CROSS JOIN LATERAL (SELECT k.ctid FROM queen.log_consumers AS k WHERE k.ctid = s.row_id FOR UPDATE SKIP LOCKED) AS locked
+        CROSS JOIN LATERAL queen.log_round_lease_v1(s.next, s.take, s.apart, s.lease_time,
+            p_lease_seconds[s.n], p_workers[s.n], p_worker_names[s.n], p_concurrent[s.n], p_auto_ack[s.n], v_now) AS lease
         WHERE NOT s.declined AND s.base_offset <= s.next AND l.ctid = locked.ctid
         RETURNING s.i
     )
