@@ -72,9 +72,7 @@ func setupLimited(t *testing.T, changes ...func(*controls)) *limited {
 	}
 	r := &limited{bundle: setup(t)}
 	r.keeper = brokertest.Quotas(limits.QuotaConfig{}, c, slog.New(slog.DiscardHandler))
-	once, cancel := context.WithCancel(t.Context())
-	cancel() // Run then reads everything once and returns
-	require.NoError(t, r.keeper.Run(once))
+	require.NoError(t, r.keeper.Start(t.Context()))
 	r.svc.Quota, r.svc.Timers = r.keeper, timers.NewEdge(brokertest.Defaults(config.Timers{}), r.keeper, produce.NewIDs())
 	return r
 }
