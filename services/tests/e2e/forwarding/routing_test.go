@@ -170,7 +170,7 @@ func TestAForwardedMessageCountsOnce(t *testing.T) {
 			response = b.Post(t, "/api/v1/push", probe)
 			return response.Status == http.StatusTooManyRequests
 		})
-		require.Regexp(t, `has 1[01] pending messages`, response.Object(t)["detail"])
+		require.Regexp(t, `has 1[01] pending or delayed messages`, response.Object(t)["detail"])
 		require.Equal(t, 1.0, b.Metric(t, "queen_queue_full_rejections_total"))
 	}
 }

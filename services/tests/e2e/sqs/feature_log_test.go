@@ -119,8 +119,8 @@ func TestANativeGroupReadsWhatSQSSent(t *testing.T) {
 	require.Equal(t, []string{"plain text", "42"}, bodiesOf(q.receiveAll(t)), "the native acks delete nothing")
 }
 
+// It is not parallel, because a push waits for a whole step of the adoption.
 func TestAdoptionTakesEachMessageOnceWhilePushesGoOn(t *testing.T) {
-	t.Parallel()
 	s := start(t, options{})
 	for range longtest.Pick(1, 5) {
 		q, sent := s.adoptUnderPushes(t, uniqueName(), attrs{"VisibilityTimeout": "3600"})
