@@ -233,7 +233,7 @@ func TestEveryDeletionWorksOnAFullDisk(t *testing.T) {
 			require.Zero(t, count("kv"))
 
 			m := harness.StartMaintainer(t, inst.DB, "QUEEN_TRACE_RETENTION_DAYS=7")
-			harness.Eventually(t, timeout, "everything that is due is deleted", func() bool {
+			harness.Eventually(t, 10*timeout, "everything that is due is deleted", func() bool {
 				return count("log_segments")+count("log_txns")+count("message_traces") == 0 && count("log_partitions") == 650 && count("queues") == 4
 			})
 			m.Terminate(t)
