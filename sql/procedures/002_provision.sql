@@ -1,7 +1,7 @@
 -- Creating queues and partitions on first use, which pushes, pops, timers and replays share.
 --
 -- Locks: queue rows FOR KEY SHARE and the inserts, each ordered by its unique key. Callers take them
--- before they lock any partition (invariant lock-order). The locks of log_create_cursors_v1 are only tried.
+-- before they lock any partition (invariant lock-order). The locks of log_hold_groups_v1 are only tried.
 --
 -- 003_log_push/push.sql explains why plan_cache_mode and enable_seqscan are pinned. The functions that do not pin them rely on
 -- their callers for that.
@@ -35,18 +35,16 @@ AS $$
     SELECT hashtextextended(p_queue_id::text || '/' || p_group, 43)
 $$;
 
--- Gives the registered groups of some queues their cursors in partitions that this transaction has just created.
--- Nobody else sees those, so it only tries the locks that exclude a seek or deletion of the group. A group that is
--- locked, starts in the future or exceeds the limit gets its cursors at its first contact.
-CREATE OR REPLACE FUNCTION queen.log_create_cursors_v1(p_queue_ids UUID[], p_pids UUID[])
-RETURNS VOID
+-- Returns the registrations of some queues that a seek or deletion of their group cannot change until the transaction ends. Nobody else
+-- sees a new partition, so it only tries the locks. A group that is locked or exceeds the limit gets its cursor at its first contact.
+CREATE OR REPLACE FUNCTION queen.log_hold_groups_v1(p_queue_ids UUID[])
+RETURNS UUID[]
 LANGUAGE plpgsql
 AS $$
 DECLARE
     c_max_groups CONSTANT INTEGER := 64; -- each takes up to two entries of the server's lock table
-    v_locked     UUID[];
 BEGIN
-    v_locked := ARRAY(
+    RETURN ARRAY(
         SELECT g.id
         FROM (
             SELECT m.id, m.tenant_id, m.queue_id, m.consumer_group FROM queen.consumer_groups_metadata AS m
@@ -54,15 +52,37 @@ BEGIN
             LIMIT c_max_groups) AS g
         WHERE pg_try_advisory_xact_lock_shared(queen.log_group_key_v1(g.tenant_id, g.consumer_group))
           AND pg_try_advisory_xact_lock_shared(queen.log_registration_key_v1(g.queue_id, g.consumer_group)));
-    IF v_locked = '{}' THEN
+END
+$$;
+
+-- Lists the cursors that new partitions get for those registrations, without groups that start in the future. It must be in a later
+-- statement than log_hold_groups_v1, to see what the previous holder of a lock has committed. The body is inlined.
+CREATE OR REPLACE FUNCTION queen.log_first_cursors_v1(p_held UUID[], p_queue_ids UUID[], p_pids UUID[])
+RETURNS TABLE (id UUID, consumer_group TEXT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT p_pids[unnest(array_positions(p_queue_ids, m.queue_id))], m.consumer_group
+    FROM queen.consumer_groups_metadata AS m
+    WHERE m.id = ANY (p_held) AND COALESCE(m.seed_from, m.subscription_timestamp) <= now()
+$$;
+
+-- Gives the groups of some queues their cursors in partitions that this transaction has just created. A round that will claim
+-- from them sets queen.new_partitions to '{}' first. The ids are then left there, and log_pop_round_v2 inserts the cursors with their leases.
+CREATE OR REPLACE FUNCTION queen.log_create_cursors_v1(p_queue_ids UUID[], p_pids UUID[])
+RETURNS VOID
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_held UUID[];
+BEGIN
+    IF current_setting('queen.new_partitions', TRUE) = '{}' THEN
+        PERFORM set_config('queen.new_queues', p_queue_ids::TEXT, TRUE), set_config('queen.new_partitions', p_pids::TEXT, TRUE);
         RETURN;
     END IF;
-    -- This statement sees what the previous holder of a lock has committed.
-    INSERT INTO queen.log_consumers (partition_id, consumer_group)
-    SELECT p_pids[u.i], m.consumer_group
-    FROM queen.consumer_groups_metadata AS m
-    CROSS JOIN LATERAL (SELECT unnest(array_positions(p_queue_ids, m.queue_id))) AS u (i)
-    WHERE m.id = ANY (v_locked) AND COALESCE(m.seed_from, m.subscription_timestamp) <= now();
+    v_held := queen.log_hold_groups_v1(p_queue_ids);
+    IF v_held <> '{}' THEN
+        INSERT INTO queen.log_consumers (partition_id, consumer_group) SELECT * FROM queen.log_first_cursors_v1(v_held, p_queue_ids, p_pids);
+    END IF;
 END
 $$;
 

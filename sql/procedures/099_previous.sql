@@ -124,8 +124,8 @@ SET work_mem = '64MB'
 AS $$
 BEGIN
     RETURN QUERY SELECT * FROM queen.log_pop_round_v2(
-        p_tenants, p_queues, p_groups, p_workers, ARRAY(SELECT queen.log_concurrent_lease_v1(w) FROM unnest(p_workers) AS w), p_budgets,
-        p_max_partitions, p_max_bytes, p_lease_seconds, p_auto_ack, p_ends, p_pids, p_names, p_known_bases, p_known_times);
+        p_tenants, p_queues, p_groups, ARRAY(SELECT generate_subscripts(p_groups, 1)), p_workers,
+        ARRAY(SELECT queen.log_concurrent_lease_v1(w) FROM unnest(p_workers) AS w), p_budgets, p_max_partitions, p_max_bytes, p_lease_seconds, p_auto_ack, p_ends, p_pids, p_names, p_known_bases, p_known_times);
 END
 $$;
 

@@ -62,10 +62,15 @@ func (s *Store) PushBundle(ctx context.Context, segs []PushSegment, wait LockWai
 
 // QueuePush adds the push of segments of distinct partitions to a transaction that others share. It skips locked
 // partitions, and reports a segment as busy instead of failing for it. done gets the results when the batch is read.
-func QueuePush(batch *pgx.Batch, segs []PushSegment, done func([]PushVerdict)) {
+// With claimed, log_pop_round_v2 must follow in the batch, and creates the cursors of new partitions.
+func QueuePush(batch *pgx.Batch, segs []PushSegment, claimed bool, done func([]PushVerdict)) {
 	// lock_timeout bounds the few waits that SKIP LOCKED cannot avoid, such as that for an uncommitted partition of the
 	// same name. The server evaluates the condition before the call, which is cheaper than a statement of its own.
-	const call = fencedPushCall + ` WHERE set_config('lock_timeout', '50ms', TRUE) IS NOT NULL`
+	const shared = fencedPushCall + ` WHERE set_config('lock_timeout', '50ms', TRUE) IS NOT NULL`
+	call := shared
+	if claimed {
+		call = shared + ` AND set_config('queen.new_partitions', '{}', TRUE) IS NOT NULL`
+	}
 	batch.Queue(call, append(bundleArguments(segs, skipRejected, true), fencesOf(segs))...).QueryRow(func(row pgx.Row) error {
 		var r appendResult
 		if err := row.Scan(r.fields()); err != nil {

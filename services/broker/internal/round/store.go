@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	claimStatement = `SELECT * FROM queen.log_pop_round_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18)`
+	claimStatement = `SELECT * FROM queen.log_pop_round_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19)`
 
 	codeSerialization = "40001"
 )
@@ -39,16 +39,17 @@ func (db DB) Commit(ctx context.Context, w *Work) error {
 		slices.ContainsFunc(w.Claims, func(c *Claim) bool { return c.Tenant == uuid.Nil }) {
 		return sqlcall.ErrNoTenant
 	}
+	stored := w.storedSegments()
+	mayBeNew := slices.ContainsFunc(stored, func(i int) bool { return i >= 0 && w.Segments[i].PartitionID == uuid.Nil })
 	return db.Pool.Do(ctx, "commit round", func(ctx context.Context, conn *pgx.Conn) error {
 		var batch pgx.Batch
 		if len(w.Segments) > 0 {
-			store.QueuePush(&batch, w.Segments, func(results []store.PushVerdict) { w.Verdicts = results })
+			store.QueuePush(&batch, w.Segments, mayBeNew, func(results []store.PushVerdict) { w.Verdicts = results })
 		}
 		if len(w.Acks) > 0 {
 			w.Acked = store.QueueAckWhole(&batch, w.Acks)
 		}
 		if len(w.Claims) > 0 {
-			stored := w.storedSegments()
 			batch.Queue(claimStatement, append(claimArguments(w.Claims), w.storedArguments(stored)...)...).Query(
 				func(rows pgx.Rows) error { return w.readClaims(rows, stored) })
 		}
@@ -83,12 +84,17 @@ func idOrNull(id uuid.UUID) pgtype.UUID { return pgtype.UUID{Bytes: id, Valid: i
 func narrow[N int | int64](n N) int32 { return int32(min(n, math.MaxInt32)) }
 
 func claimArguments(claims []*Claim) []any {
-	var ends []int32
+	var groups []*Claim // the first of each run of claims that share a group
+	var groupEnds, ends []int32
 	var ids pgtype.FlatArray[pgtype.UUID]
 	var names []string
 	var knownBases pgtype.FlatArray[pgtype.Int8]
 	var knownTimes pgtype.FlatArray[pgtype.Timestamptz]
-	for _, c := range claims {
+	for n, c := range claims {
+		if n == 0 || c.Group != claims[n-1].Group || c.Queue != claims[n-1].Queue || c.Tenant != claims[n-1].Tenant {
+			groups, groupEnds = append(groups, c), append(groupEnds, 0)
+		}
+		groupEnds[len(groups)-1] = int32(n + 1)
 		for _, id := range c.PartitionIDs {
 			var base pgtype.Int8
 			var at pgtype.Timestamptz
@@ -102,9 +108,10 @@ func claimArguments(claims []*Claim) []any {
 		ends = append(ends, int32(len(names)))
 	}
 	return []any{
-		column(claims, func(c *Claim) uuid.UUID { return c.Tenant }),
-		column(claims, func(c *Claim) string { return c.Queue }),
-		column(claims, func(c *Claim) string { return c.Group }),
+		column(groups, func(c *Claim) uuid.UUID { return c.Tenant }),
+		column(groups, func(c *Claim) string { return c.Queue }),
+		column(groups, func(c *Claim) string { return c.Group }),
+		groupEnds,
 		column(claims, func(c *Claim) string { return c.Worker }),
 		column(claims, func(c *Claim) bool { return c.Concurrent }),
 		column(claims, func(c *Claim) int32 { return narrow(max(c.Budget, 1)) }),
@@ -117,29 +124,27 @@ func claimArguments(claims []*Claim) []any {
 	}
 }
 
-// storedSegments returns the position of the segment that each claim is after, or nil unless that is all that they are after.
-func (w *Work) storedSegments() (positions []int) {
-	if slices.ContainsFunc(w.Claims, func(c *Claim) bool { return !c.OnlyPushes || len(c.Partitions) != 1 }) {
-		return nil
-	}
-	for _, c := range w.Claims {
-		i := slices.IndexFunc(w.Segments, func(s store.PushSegment) bool {
+// storedSegments returns, for each claim, the position of the only segment that it wants to lease, or -1.
+func (w *Work) storedSegments() []int {
+	return column(w.Claims, func(c *Claim) int {
+		if !c.OnlyPushes || c.AutoAck || len(c.Partitions) != 1 {
+			return -1
+		}
+		return slices.IndexFunc(w.Segments, func(s store.PushSegment) bool {
 			return s.Partition == c.Partitions[0] && s.Queue == c.Queue && s.Tenant == c.Tenant
 		})
-		if i < 0 {
-			return nil
-		}
-		positions = append(positions, i)
-	}
-	return positions
+	})
 }
 
 func (w *Work) storedArguments(positions []int) []any {
-	var counts, sizes []int32 // NULL without positions
-	for _, i := range positions {
-		s := &w.Segments[i]
-		decoded, _, _ := segment.DecodedSize(s.Blob) // this broker has packed it
-		counts, sizes = append(counts, narrow(s.Count)), append(sizes, narrow(max(int64(decoded), int64(len(s.Blob)))))
+	counts, sizes := make(pgtype.FlatArray[pgtype.Int4], len(positions)), make(pgtype.FlatArray[pgtype.Int4], len(positions))
+	for n, i := range positions {
+		if i >= 0 {
+			s := &w.Segments[i]
+			decoded, _, _ := segment.DecodedSize(s.Blob) // this broker has packed it
+			counts[n] = pgtype.Int4{Int32: narrow(s.Count), Valid: true}
+			sizes[n] = pgtype.Int4{Int32: narrow(max(int64(decoded), int64(len(s.Blob)))), Valid: true}
+		}
 	}
 	return []any{counts, sizes}
 }
@@ -169,7 +174,7 @@ func (w *Work) readClaims(rows pgx.Rows, stored []int) error {
 		if r.candidate < last[n] {
 			return errOutOfOrder
 		}
-		if stored != nil && r.blob == nil {
+		if stored[n] >= 0 && r.blob == nil {
 			if v := &w.Verdicts[stored[n]]; v.Status == store.PushQueued && v.BaseOffset == r.base.Int64 {
 				r.blob = segment.WithoutKeyID(w.Segments[stored[n]].Blob)
 			}

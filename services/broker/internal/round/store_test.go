@@ -162,7 +162,7 @@ func TestARoundClaimsWhatAClaimAloneWould(t *testing.T) {
 			w.Claims, before = append(w.Claims, c), append(before, d.cursors(c.Queue, "round"))
 		}
 		if n%2 == 1 {
-			for i, c := range w.Claims {
+			for i, c := range w.Claims[:len(w.Claims)-n%3%2] {
 				c.Partitions, c.PartitionIDs, c.OnlyPushes, c.AutoAck = c.Partitions[:1], c.PartitionIDs[:1], true, c.AutoAck && n%4 == 1
 				if random.IntN(3) > 0 {
 					d.exec(`UPDATE queen.log_consumers AS c SET committed = p.last_offset FROM queen.log_partitions AS p
@@ -217,6 +217,41 @@ func TestASegmentThatTheRoundHasStoredIsNotRead(t *testing.T) {
 	w, got = afterPush(first.Segments[0])
 	require.Equal(t, store.PushDuplicate, w.Verdicts[0].Status)
 	require.Equal(t, other.Segments[0].Blob, got[0].Segments[0].Blob, "an earlier segment of the same size is not taken for the one that was not stored")
+}
+
+func TestANewCursorIsInsertedWithItsLease(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	d.register("q", "round", "list", "small", "future")
+	d.register("old", "round")
+	d.exec(`UPDATE queen.consumer_groups_metadata SET subscription_timestamp = now() + '1 h' WHERE consumer_group = 'future'`)
+	d.commit(&round.Work{Segments: []store.PushSegment{d.segment("old", "p", 1)}})
+	w := &round.Work{
+		Segments: []store.PushSegment{d.segment("q", "a", 3), d.segment("q", "b", 1), d.segment("q", "unclaimed", 1)},
+		Claims:   []*round.Claim{claim("old", "round", "missing", "p"), claim("q", "round", "b"), claim("q", "round", "a"), claim("q", "small", "a"), claim("q", "future", "a")},
+	}
+	for _, c := range w.Claims[1:] {
+		c.OnlyPushes, c.Budget = true, 2
+	}
+	w.Claims[3].MaxBytes = 100
+	d.exec(`CREATE FUNCTION queen.reject() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''updated''; END';
+		CREATE TRIGGER reject BEFORE UPDATE ON queen.log_consumers FOR EACH ROW WHEN (OLD.created_at = now()) EXECUTE FUNCTION queen.reject()`)
+	d.commit(w)
+	d.exec(`DROP FUNCTION queen.reject CASCADE`)
+
+	require.Len(t, w.Claims[0].Result.Claimed, 1)
+	require.Equal(t, d.cursors("q", "list"), d.cursors("q", "small"), "a declined claim leaves an ordinary cursor")
+	require.Empty(t, d.cursors("q", "future"))
+	require.Equal(t, []round.Declined{round.ForCandidate, round.ForCandidate}, []round.Declined{w.Claims[3].Declined, w.Claims[4].Declined})
+	for _, c := range w.Claims[1:3] {
+		twin := c.Pop
+		twin.Group = "list"
+		want, err := d.PopList(t.Context(), "q", c.Partitions, false, twin)
+		require.NoError(t, err)
+		require.Len(t, want.Claimed, 1)
+		require.Equal(t, want.Claimed, c.Result.Claimed)
+	}
+	require.Equal(t, d.cursors("q", "list"), d.cursors("q", "round"))
 }
 
 func TestOneTransactionAcksABatchAndClaimsThePushAfterIt(t *testing.T) {

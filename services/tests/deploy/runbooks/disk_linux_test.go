@@ -183,7 +183,7 @@ func TestSharedCallsNeedNoTemporaryFiles(t *testing.T) {
 		inst.CallSQS(t, fmt.Sprintf("Action=SendMessage&QueueUrl=%s/000000000000/jobs&MessageBody=%x", inst.SQS, random), http.StatusOK)
 	}
 	for queue, call := range map[string]string{
-		"orders": `log_pop_round_v2(ARRAY[q.tenant_id], ARRAY[q.name], '{g}', '{w}', '{f}', '{100}', '{1}', '{1000000}', '{60}', '{t}', '{1}', '{NULL}', '{p}', '{NULL}', '{NULL}')`,
+		"orders": `log_pop_round_v2(ARRAY[q.tenant_id], ARRAY[q.name], '{g}', '{1}', '{w}', '{f}', '{100}', '{1}', '{1000000}', '{60}', '{t}', '{1}', '{NULL}', '{p}', '{NULL}', '{NULL}')`,
 		"jobs":   `sqs_receive_v1(q.tenant_id, q.id, NULL, '-infinity', array_fill(10, '{10}'), array_fill(60, '{10}'), NULL, 1, NULL)`,
 	} {
 		require.Equal(t, messages, harness.Value[int](t, inst.DB, `SELECT count(r_blob)
