@@ -92,6 +92,27 @@ AS $$
     ORDER BY c.epoch DESC LIMIT 1
 $$;
 
+-- Returns the rows of all cursors, or NULL if there are more than p_limit.
+CREATE OR REPLACE FUNCTION queen.log_cursor_rows_v1(p_limit BIGINT)
+RETURNS TID[]
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+BEGIN
+    RETURN (
+        WITH RECURSIVE found (n, below, row_id) AS (
+            SELECT 0, 9223372036854775807, NULL::TID
+            UNION ALL
+            SELECT f.n + 1, x.* FROM found AS f CROSS JOIN LATERAL (
+                SELECT queen.log_key_v1(c.partition_id, c.consumer_group), c.ctid FROM queen.log_consumers AS c
+                WHERE queen.log_key_v1(c.partition_id, c.consumer_group) < f.below ORDER BY 1 DESC, c.epoch DESC LIMIT 1) AS x
+            WHERE f.n <= p_limit)
+        SELECT array_remove(array_agg(f.row_id), NULL) FROM found AS f HAVING max(f.n) <= p_limit);
+END
+$$;
+
 -- For any other lock or update, in a WHERE clause, followed by ORDER BY epoch DESC LIMIT 1 where the statement allows it.
 -- Unlike a ctid, these conditions also hold for the version that a statement gets after waiting for a lock. Pass only columns
 -- and variables, or the planner does not inline them and reads the whole table.

@@ -7,13 +7,24 @@
 -- worker_id would prevent HOT updates and add over half to the WAL of every lease and ack, while few
 -- leases are ever renewed. A broker knows the cursors of the leases it granted. It looks up any other
 -- lease only once, and combines those lookups.
+--
+-- If old versions take several pages for each cursor, it is cheaper to go from one current version to the next in the index of
+-- 001_log_schema/rows.sql. The function tries that first, because statistics may be missing or outdated.
 CREATE OR REPLACE FUNCTION queen.log_find_leases_v1(p_workers TEXT[])
 RETURNS TABLE (worker_id TEXT, partition_id UUID, consumer_group TEXT)
-LANGUAGE sql VOLATILE
+LANGUAGE plpgsql STABLE -- a cursor has another ctid in a later snapshot
+SET plan_cache_mode = force_custom_plan
+SET jit = off
 AS $$
+DECLARE
+    c_pages_per_cursor CONSTANT INTEGER := 8;
+    v_rows TID[] := queen.log_cursor_rows_v1(pg_relation_size('queen.log_consumers') / current_setting('block_size')::INT / c_pages_per_cursor);
+BEGIN
+    RETURN QUERY
     SELECT c.worker_id, c.partition_id, c.consumer_group
-    FROM queen.log_consumers AS c
-    WHERE c.worker_id = ANY (p_workers) AND c.worker_id <> '' AND c.lease_expires_at > statement_timestamp()
+    FROM (SELECT * FROM queen.log_consumers AS k WHERE v_rows IS NULL UNION ALL SELECT * FROM queen.log_consumers AS k WHERE k.ctid = ANY (v_rows)) AS c
+    WHERE c.worker_id = ANY (p_workers) AND c.worker_id <> '' AND c.lease_expires_at > statement_timestamp();
+END
 $$;
 
 -- Renews the live leases of a worker on the given cursors. It never shortens a lease or revives an

@@ -85,6 +85,11 @@ func (b *agedBench) alone() {
 		_, err := b.store.PopList(ctx, "q", []string{"p0"}, false, pop)
 		return err
 	})
+	b.count("search for a lease", func(ctx context.Context) error {
+		found, err := b.store.FindLeases(ctx, []string{pop.Worker})
+		require.Equal(b.t, []store.CursorKey{at}, found[pop.Worker])
+		return err
+	})
 	b.count("renewal", func(ctx context.Context) error {
 		r, err := b.store.RenewCursors(ctx, pop.Worker, 600, []store.CursorKey{at}, true)
 		require.Equal(b.t, 1, r.Renewed)
