@@ -22,7 +22,8 @@ var (
 	wal          = metric{"WAL per message", func(r *workload.Result) float64 { return r.WAL }}
 	commits      = metric{"commits per message", func(r *workload.Result) float64 { return r.Commits }}
 	statements   = metric{"statements per message", func(r *workload.Result) float64 { return r.Statements }}
-	idleTime     = metric{"PostgreSQL time", func(r *workload.Result) float64 { return r.Idle.Postgres }}
+	ownTime      = metric{"Queen's own time per message", func(r *workload.Result) float64 { return r.Servers - r.Postgres }}
+	quietP99     = metric{"p99 of the quiet queue", func(r *workload.Result) float64 { return r.QuietP99 }}
 
 	busiestBroker = metric{"busiest broker's time per message", func(r *workload.Result) float64 { return r.BusiestBroker }}
 )
@@ -57,7 +58,7 @@ func (b bound) String() string {
 }
 
 // aims lists the ratios of Queen in a row to a system in another or the same row. Those against queenB
-// are set for release 0.3.0. Without another system, the aim is for the value itself.
+// are set for release 0.4.0. Without another system, the aim is for the value itself.
 var aims = []struct {
 	row                   string
 	metric                metric
@@ -65,13 +66,8 @@ var aims = []struct {
 	bound                 bound
 }{
 	{rowOrdinary, commits, "", "", atMost(1.2)},
-	{rowOrdinary, postgresTime, rowOrdinary, queenB, atMost(0.45)},
-	{rowOrdinary, p99, rowOrdinary, queenB, atMost(0.5)},
-	{rowOrdinary, postgresTime, rowOrdinary, river, atMost(1)},
-	{rowOrdinaryNew, postgresTime, rowOrdinaryNew, queenB, atMost(0.5)},
-	{rowTenGroups, postgresTime, rowTenGroups, queenB, atMost(0.3)},
-	{rowQueues24, postgresTime, rowQueues24, queenB, atMost(0.3)},
-	{rowQueues24, throughput, rowQueues24, queenB, atLeast(2.5)},
+	{rowOrdinary, postgresTime, rowOrdinary, river, atMost(0.9)},
+	{rowOrdinary, ownTime, rowOrdinary, queenB, atMost(0.6)},
 	{rowQueues24, throughput, rowQueues24, river, atLeast(1)},
 	{rowQueues24, throughput, rowQueues24, pgmq, atLeast(1)},
 	{rowMany, throughput, rowMany, river, atLeast(2.7)},
@@ -81,10 +77,11 @@ var aims = []struct {
 	{rowAutopilot, throughput, rowMany, queen, bound{}},
 	{rowManyNew, throughput, rowMany, queen, atLeast(0.75)},
 	{rowSingle, throughput, rowSingle, river, atLeast(1.5)},
+	{rowSingle, throughput, rowSingle, pgmq, atLeast(1.3)},
 	{rowSingle, postgresTime, rowSingle, queenB, atMost(1.05)},
 	{rowSingle, throughput, rowSingle, queenB, atLeast(0.95)},
 	{rowSingleNew, throughput, rowSingleNew, river, atLeast(1.2)},
-	{rowSingleNew, postgresTime, rowSingleNew, queenB, atMost(0.5)},
+	{rowSingleNew, throughput, rowSingleNew, pgmq, atLeast(1.3)},
 	{rowFew, postgresTime, rowFew, queenB, atMost(1.05)},
 	{rowFew, throughput, rowFew, queenB, atLeast(0.95)},
 	{rowFew, throughput, rowFew, rabbitmq, atLeast(1.5)},
@@ -92,23 +89,23 @@ var aims = []struct {
 	{rowBatches, throughput, rowBatches, redis, atLeast(1.3)},
 	{rowBatches, postgresTime, rowBatches, queenB, atMost(1.05)},
 	{rowBatches, throughput, rowBatches, queenB, atLeast(0.95)},
-	{rowLatency1, p99, rowLatency1, rabbitmq, atMost(2.5)},
-	{rowLatency1, postgresTime, rowLatency1, queenB, atMost(0.6)},
-	{rowLatency1, p99, rowLatency1, queenB, atMost(0.6)},
+	{rowLatency1, p99, rowLatency1, rabbitmq, atMost(1.5)},
 	{rowLatency4, p99, rowLatency4, rabbitmq, atMost(2.5)},
-	{rowLatency4, postgresTime, rowLatency4, queenB, atMost(0.6)},
-	{rowLatency4, p99, rowLatency4, queenB, atMost(0.6)},
 	{rowThreeOrdinary, postgresTime, rowOrdinary, queen, atMost(1.3)},
 	{rowThreeMany, postgresTime, rowMany, queen, atMost(1.3)},
 	{rowThreeMany, throughput, rowMany, queen, bound{}},
 	{rowThreeFew, postgresTime, rowFew, queen, bound{}},
 	{rowThreeFew, throughput, rowFew, queen, bound{}},
 	{rowMillion, throughput, rowMany, queen, atLeast(0.85)},
-	{rowGroupsIdle, idleTime, rowGroupsIdle, queenB, atMost(0.1)},
 	{rowOrdinaryStandby, throughput, rowOrdinaryStandby, queenB, atLeast(0.95)},
 	{rowOrdinaryStandby, p99, rowOrdinaryStandby, queenB, atMost(1.2)},
 	{rowManyStandby, throughput, rowManyStandby, queenB, atLeast(0.95)},
 	{rowManyStandby, p99, rowManyStandby, queenB, atMost(1.2)},
+	{rowOrdinarySnapshot, postgresTime, rowOrdinary, queen, atMost(1.1)},
+	{rowManySnapshot, postgresTime, rowMany, queen, atMost(1.1)},
+	{rowFewSnapshot, throughput, rowFewQuiet, queen, atLeast(0.3)},
+	{rowFewSnapshot, quietP99, rowFewQuiet, queen, atMost(2)},
+	{rowFew1000Snapshot, p99, "", "", atMost(250)},
 	{rowSQSSingle, throughput, rowSingle, queen, atLeast(0.7)},
 	{rowSQSBatches, throughput, rowSingle, river, atLeast(2)},
 	{rowSQSInFlight, throughput, rowSQSBatches, queen, atLeast(0.8)},

@@ -68,7 +68,7 @@ func TestPlan(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, "ordinary/river queues24/river batches/river few/river", planned(parse(t, "-systems river -rounds 1")),
 		"rows share River's measurement")
-	require.Equal(t, "few/queen few/queen few-snapshot/queen", planned(parse(t, "-systems queen -only few-snapshot -rounds 2")))
+	require.Equal(t, "few-quiet/queen few-quiet/queen few-snapshot/queen", planned(parse(t, "-systems queen -only few-snapshot -rounds 2")))
 	require.Equal(t, "many/queen many/queen-b many/queen-b many/queen long/queen-b long/queen",
 		planned(parse(t, "-systems queen -b-env A=1 -only long -rounds 2")))
 	require.NotContains(t, planned(parse(t, "")), rowLong)

@@ -13,7 +13,10 @@ const (
 	rowOrdinaryStandby  = "ordinary-standby"
 	rowManyStandby      = "many-standby"
 	rowOrdinarySnapshot = "ordinary-snapshot"
+	rowManySnapshot     = "many-snapshot"
+	rowFewQuiet         = "few-quiet"
 	rowFewSnapshot      = "few-snapshot"
+	rowFew1000Snapshot  = "few1000-snapshot"
 
 	// standbyDelay is about the round trip to another availability zone and a flush there.
 	standbyDelay = 3 * time.Millisecond
@@ -22,6 +25,10 @@ const (
 // conditionRows returns loads of the first table without traffic, or on a database that something slows down.
 func conditionRows(divisor int) []row {
 	named := namedRows(queueRows(divisor))
+	named[rowFewQuiet] = newRow(rowFewQuiet, "few, and a second queue with 100 messages a second", vary(fewLoad, func(l *load) {
+		l.Quiet, l.Queues = 100, 2
+		l.Producers, l.Partitions, l.Consumers = l.Producers+l.Quiet, l.Partitions*l.Queues, l.Consumers*l.Queues
+	}))
 	standby := func(name, of string) row {
 		return newRow(name, of+" with a synchronous standby that adds 3 ms to each commit", vary(named[of].load, func(l *load) { l.Standby = standbyDelay }))
 	}
@@ -32,6 +39,8 @@ func conditionRows(divisor int) []row {
 	return []row{
 		newRow(rowGroupsIdle, "240 queues without traffic, and a parked pop for each of their ten groups", with(idle, system.ParkedPops, 0)),
 		standby(rowOrdinaryStandby, rowOrdinary), standby(rowManyStandby, rowMany),
-		snapshot(rowOrdinarySnapshot, rowOrdinary), snapshot(rowFewSnapshot, rowFew),
+		snapshot(rowOrdinarySnapshot, rowOrdinary), snapshot(rowManySnapshot, rowMany), named[rowFewQuiet], snapshot(rowFewSnapshot, rowFewQuiet),
+		newRow(rowFew1000Snapshot, "few at 1,000 messages a second, beside an old snapshot that blocks vacuum",
+			vary(fewLoad, func(l *load) { l.Rate, l.Producers, l.Random, l.Snapshot = 1000, 1000, true, true })),
 	}
 }

@@ -3,6 +3,7 @@ package workload
 
 import (
 	"context"
+	"math"
 	"time"
 )
 
@@ -26,6 +27,7 @@ type Load struct {
 	Queues   int           `json:"queues,omitempty"`     // if more than one; each has a share of Partitions and Consumers
 	Defaults bool          `json:"defaults,omitempty"`   // consumers have the system's default settings
 	Standby  time.Duration `json:"standby_ns,omitempty"` // how long a synchronous standby takes to confirm a commit
+	Quiet    int           `json:"quiet,omitempty"`      // of Producers, those that each push once a second to the second of two queues
 	Snapshot bool          `json:"snapshot,omitempty"`   // a transaction that began before the load keeps its snapshot
 
 	Worker   string `json:"worker,omitempty"`   // the program that consumes, if the driver does not
@@ -63,6 +65,14 @@ func (l Load) QueueOf(partition int) int { return partition % max(l.Queues, 1) }
 
 // QueueOfConsumer returns the number of a consumer's queue. Consumers take the pairs of group and queue in turn.
 func (l Load) QueueOfConsumer(consumer int) int { return l.QueueOf(consumer / l.groups()) }
+
+// ofProducer returns the load that a producer follows, and whether that is one of Quiet.
+func (l Load) ofProducer(i int) (own Load, quiet bool) {
+	if quiet = i < l.Quiet; quiet {
+		l.Rate, l.Producers, l.Random, l.Backlog = l.Quiet, l.Quiet, true, math.MaxInt32
+	}
+	return l, quiet
+}
 
 func (l Load) groups() int { return max(l.Groups, 1) }
 

@@ -45,6 +45,8 @@ type Result struct {
 	P50  float64 `json:"p50_ms"` // from the start of a push to the delivery
 	P99  float64 `json:"p99_ms"`
 
+	QuietP99 float64 `json:"quiet_p99_ms,omitempty"` // of the messages of Load.Quiet, which the others leave out
+
 	// Processor time in microseconds, and WAL in bytes, per delivered message.
 	Postgres float64 `json:"postgres_us"`
 	Servers  float64 `json:"servers_us"` // includes Postgres
@@ -97,6 +99,7 @@ type running struct {
 
 	mu           sync.Mutex              // protects the fields below
 	latency      *hdrhistogram.Histogram // microseconds
+	quiet        *hdrhistogram.Histogram // the same for Load.Quiet
 	corrupt      error
 	failures     int64
 	firstFailure string
@@ -122,7 +125,7 @@ func (run Run) Measure(ctx context.Context) (Result, error) {
 	}
 	r := &running{
 		Run: run, began: time.Now(), checker: verify.NewChecker(run.Load.Partitions*run.Load.groups(), run.Load.perPartition()),
-		latency: hdrhistogram.New(1, time.Hour.Microseconds(), 3),
+		latency: hdrhistogram.New(1, time.Hour.Microseconds(), 3), quiet: hdrhistogram.New(1, time.Hour.Microseconds(), 3),
 	}
 	clients, stop := context.WithCancel(ctx)
 	defer stop()
@@ -131,7 +134,7 @@ func (run Run) Measure(ctx context.Context) (Result, error) {
 		consuming.Go(func() { r.consume(clients, c, run.Load.GroupOf(i)) })
 	}
 	for i, p := range producers {
-		producing.Go(func() { r.produce(clients, p, r.Load.schedule(i)) })
+		producing.Go(func() { r.produce(clients, p, i) })
 	}
 	result, err := r.window(ctx)
 	if err != nil {
@@ -150,6 +153,7 @@ func (run Run) Measure(ctx context.Context) (Result, error) {
 	}
 	result.P50 = float64(r.latency.ValueAtPercentile(50)) / 1000
 	result.P99 = float64(r.latency.ValueAtPercentile(99)) / 1000
+	result.QuietP99 = float64(r.quiet.ValueAtPercentile(99)) / 1000
 	return result, nil
 }
 
@@ -287,9 +291,14 @@ func (l Load) schedule(producer int) schedule {
 
 // firstPartition returns the partition at which push number n starts. Pushes take the partitions in turn.
 // Independent producers choose the queue at random, or the messages of each would be evenly spaced.
-func (l Load) firstPartition(n int) int {
+func (l Load) firstPartition(n int, quiet bool) int {
 	first := n * (l.Batch / l.perPartition())
-	if l.Random && l.Queues > 1 {
+	switch {
+	case quiet:
+		first = first*l.Queues + 1
+	case l.Quiet > 0:
+		first *= l.Queues
+	case l.Random && l.Queues > 1:
 		first = first*l.Queues + rand.New(rand.NewPCG(uint64(n), 0)).IntN(l.Queues)
 	}
 	return first % l.Partitions
@@ -297,8 +306,8 @@ func (l Load) firstPartition(n int) int {
 
 // awaitTurn waits until push number n is due, and returns the time from which its latency counts. At
 // a fixed rate that is the planned time, so a slow response counts against the pushes that it delays.
-func (r *running) awaitTurn(ctx context.Context, next schedule, n int) time.Duration {
-	if r.Load.Rate > 0 {
+func (r *running) awaitTurn(ctx context.Context, own Load, next schedule, n int) time.Duration {
+	if own.Rate > 0 {
 		due := next(n)
 		sleep(ctx, min(due, r.Warmup+r.Duration)-r.elapsed())
 		return due
@@ -309,21 +318,23 @@ func (r *running) awaitTurn(ctx context.Context, next schedule, n int) time.Dura
 	return r.elapsed()
 }
 
-func (r *running) produce(ctx context.Context, p Producer, next schedule) {
+func (r *running) produce(ctx context.Context, p Producer, number int) {
+	own, quiet := r.Load.ofProducer(number)
+	next := own.schedule(number)
 	payloads, size := make([][]byte, r.Load.Batch), cmp.Or(r.Load.Bytes, verify.PayloadSize)
 	each := r.Load.perPartition()
 	firsts := make([]verify.Message, r.Load.Batch/each) // of each partition of a push
 	for end := r.Warmup + r.Duration; ctx.Err() == nil && r.elapsed() < end && !r.counted.Load(); {
-		if r.checker.Counts().Missing >= int64(r.Load.Backlog*r.Load.groups()) {
+		if r.checker.Counts().Missing >= int64(own.Backlog*own.groups()) {
 			sleep(ctx, time.Millisecond)
 			continue
 		}
 		n := int(r.pushes.Add(1) - 1)
-		sent := r.awaitTurn(ctx, next, n)
+		sent := r.awaitTurn(ctx, own, next, n)
 		if sent >= end {
 			return
 		}
-		first := r.Load.firstPartition(n)
+		first := r.Load.firstPartition(n, quiet)
 		for i := range firsts {
 			partition := (first + i) % r.Load.Partitions
 			firsts[i] = verify.Message{Partition: partition, Sequence: r.start(partition), SentAt: int64(sent + r.Load.Delay)}
@@ -387,9 +398,13 @@ func (r *running) record(payloads [][]byte, group int) {
 			r.corrupt = err
 			continue
 		}
+		latency := r.latency
+		if r.Load.Quiet > 0 && r.Load.QueueOf(m.Partition) == 1 {
+			latency = r.quiet
+		}
 		m.Partition = r.Load.checked(m.Partition, group)
 		if sent := time.Duration(m.SentAt); r.checker.Receive(m) && sent >= r.Warmup {
-			_ = r.latency.RecordValue(min(arrived-sent, time.Hour).Microseconds()) // within its range
+			_ = latency.RecordValue(min(arrived-sent, time.Hour).Microseconds()) // within its range
 		}
 	}
 }

@@ -148,10 +148,10 @@ func TestRandomProducersChooseTheQueueAtRandom(t *testing.T) {
 	l := Load{Batch: 1, Random: true, Queues: queues, Partitions: queues * pushes}
 	partitions, perQueue, repeats := map[int]bool{}, make([]int, queues), 0
 	for n := range pushes {
-		p := l.firstPartition(n)
+		p := l.firstPartition(n, false)
 		partitions[p] = true
 		perQueue[l.QueueOf(p)]++
-		if l.QueueOf(p) == l.QueueOf(l.firstPartition(n+1)) {
+		if l.QueueOf(p) == l.QueueOf(l.firstPartition(n+1, false)) {
 			repeats++
 		}
 	}
@@ -160,6 +160,18 @@ func TestRandomProducersChooseTheQueueAtRandom(t *testing.T) {
 	for _, n := range perQueue {
 		require.InEpsilon(t, pushes/queues, n, 0.4)
 	}
+}
+
+func TestOnlyQuietProducersPushToTheSecondQueue(t *testing.T) {
+	t.Parallel()
+	l, used := Load{Batch: 1, Producers: 5, Quiet: 2, Queues: 2, Partitions: 6}, map[int]bool{}
+	for n := range 30 {
+		own, quiet := l.ofProducer(n % l.Producers)
+		used[l.firstPartition(n, quiet)] = true
+		require.Equal(t, n%l.Producers < l.Quiet, l.QueueOf(l.firstPartition(n, quiet)) == 1)
+		require.Equal(t, quiet, own.Rate == l.Quiet)
+	}
+	require.Len(t, used, l.Partitions)
 }
 
 // lateJob waits for a second, and then finishes an item each millisecond, up to 500.
