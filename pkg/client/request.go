@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
+	"regexp"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -99,9 +100,34 @@ func (c *Client) do(ctx context.Context, r Request, out any) error {
 	return nil
 }
 
+// maxKeyRequests limits a client's concurrent requests to keyRoutes. A broker serves those with a few connections, and
+// rejects what waits too long for one, so thousands of calls at once would use up their attempts.
+const maxKeyRequests = 64
+
+var keyRoutes = regexp.MustCompile(`^/api/v1/(kv|timers|schedules)(/|$)`)
+
+// takeKeyTurn waits until a request to keyRoutes may be sent. The wait has a timeout of its own, because a request
+// that got only the rest of one could end with an unknown outcome.
+func (c *Client) takeKeyTurn(ctx context.Context) error {
+	select {
+	case c.keyRequests <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(c.config.Timeout):
+		return &ConnectionError{URL: c.URL(), Err: errors.New("earlier calls for keys and timers are still waiting"), unsent: true}
+	}
+}
+
 // attempt sends the request once. It returns a nil body for a 204, and moves to the next broker if
 // this one fails.
 func (c *Client) attempt(ctx context.Context, r Request, body []byte) ([]byte, error) {
+	if keyRoutes.MatchString(r.Path) {
+		if err := c.takeKeyTurn(ctx); err != nil {
+			return nil, err
+		}
+		defer func() { <-c.keyRequests }()
+	}
 	broker := c.current.Load()
 	attemptCtx, cancel := context.WithTimeout(ctx, c.config.Timeout+r.Wait)
 	defer cancel()

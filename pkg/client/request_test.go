@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -204,4 +205,47 @@ func TestLimitsOfAWorkersName(t *testing.T) {
 	for _, name := range []string{longest + "x", "a\nb", "\xff"} {
 		require.ErrorIs(t, errorOf(New(Config{WorkerName: name})), ErrInvalid)
 	}
+}
+
+// heldBroker counts requests, and responds to those for keys and timers only when it is released.
+type heldBroker struct {
+	requests atomic.Int64
+	released chan struct{}
+}
+
+func (b *heldBroker) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Path != "/api/v1/push" {
+		b.requests.Add(1)
+		<-b.released
+	}
+	return &http.Response{StatusCode: http.StatusNoContent, Body: http.NoBody}, nil
+}
+
+func TestCallsForKeysAndTimersTakeTurns(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := &heldBroker{released: make(chan struct{})}
+		c := mustNew(t, Config{HTTPClient: &http.Client{Transport: b}, MaxAttempts: 1})
+		post := func(path string) error { return c.Do(t.Context(), Request{Method: http.MethodPost, Path: path}, nil) }
+		paths := []string{"/api/v1/kv", "/api/v1/timers", "/api/v1/schedules/q/k"}
+		results := make(chan error)
+		start := func(n int) {
+			for i := range n {
+				go func() { results <- post(paths[i%len(paths)]) }()
+			}
+			synctest.Wait()
+		}
+		start(maxKeyRequests + 1)
+		require.EqualValues(t, maxKeyRequests, b.requests.Load())
+		require.NoError(t, post("/api/v1/push"))
+		late := <-results
+		require.True(t, Temporary(late) && withoutEffect(late), late)
+
+		start(200)
+		close(b.released)
+		for range maxKeyRequests + 200 {
+			require.NoError(t, <-results)
+		}
+		require.EqualValues(t, maxKeyRequests+200, b.requests.Load())
+	})
 }

@@ -3,6 +3,7 @@
 import asyncio
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -124,3 +125,21 @@ def test_a_wait_lasts_through_an_outage_until_its_timeout(serve):
     with pytest.raises(UnavailableError):
         Queen(serve(respond=lambda _: (502, b"")).url, max_attempts=1).wait_for("q", "g", timeout=0.3)
     assert time.monotonic() - began >= 0.3
+
+
+def test_at_most_64_calls_for_keys_and_timers_are_under_way_and_other_calls_pass_them(serve, eventually):
+    released = threading.Event()
+    server = serve(respond=lambda request: ("?free" in request.path or released.wait()) and (200, {}))
+    queen = Queen(server.url, max_attempts=1, timeout=600)
+    paths = [f"/api/v1/{('kv', 'timers', 'schedules')[i % 3]}/q/k" for i in range(80)]
+    with ThreadPoolExecutor(len(paths)) as pool:
+        try:
+            calls = [pool.submit(queen.request, "DELETE", path) for path in paths]
+            eventually(lambda: len(server.requests) >= 64)
+            queen.request("GET", "/api/v1/x?free")
+            with pytest.raises(UnavailableError, match="still waiting"):
+                queen.request("GET", "/api/v1/kv/n/k?free", timeout=0.01)
+            assert len(server.requests) == 65
+        finally:
+            released.set()
+    assert [call.result() for call in calls] == [{}] * 80

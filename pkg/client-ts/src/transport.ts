@@ -13,9 +13,9 @@ import {
 import { Cancellation, type Fetch, Http, type TlsOptions } from "./http.js";
 import { log, type Logger } from "./log.js";
 import { MOVING, responseError, responseJson } from "./responses.js";
-import { isBrowser, isNode } from "./runtime.js";
+import { isBrowser, isNode, sharesWork } from "./runtime.js";
 import { VERSION } from "./version.js";
-import { doubling, type Flag, now, sleep } from "./wait.js";
+import { doubling, Flag, now, Semaphore, sleep } from "./wait.js";
 import { checkWorkerName, defaultWorkerName } from "./worker-name.js";
 
 /** The options of a client. Times are in milliseconds. */
@@ -107,6 +107,13 @@ function headerValue(what: string, value: unknown): string {
   throw new InvalidInputError(`${what} must be a string of printable ASCII`);
 }
 
+/**
+ * Limits a client's concurrent requests to `KEY_ROUTES`. A broker serves those with a few connections, and rejects
+ * what waits too long for one, so thousands of calls at once would use up their attempts.
+ */
+const MAX_KEY_REQUESTS = 64;
+const KEY_ROUTES = /^\/api\/v1\/(kv|timers|schedules)(\/|$)/;
+
 export class Transport {
   readonly timeout: number;
   readonly maxAttempts: number;
@@ -120,6 +127,7 @@ export class Transport {
   readonly #token: NonNullable<QueenOptions["token"]>;
   readonly #headers: Record<string, string> = { accept: "application/json" };
   readonly #http: Http;
+  readonly #keyRequests = new Semaphore(sharesWork ? MAX_KEY_REQUESTS : Infinity);
   #current = 0;
 
   constructor(options: QueenOptions) {
@@ -165,7 +173,7 @@ export class Transport {
     const waitsUntil = left > 1 ? (handling()?.expires ?? 0) : 0;
     for (let failures = 1; ; failures++) {
       try {
-        return await this.#attempt<T>(request);
+        return await (KEY_ROUTES.test(request.path) ? this.#attemptInTurn<T>(request) : this.#attempt<T>(request));
       } catch (error) {
         if (error instanceof UnauthenticatedError) {
           // While a secret is rotated, brokers and token functions learn of the new one at different times.
@@ -182,6 +190,16 @@ export class Transport {
         if (request.abort?.isSet) throw error;
       }
     }
+  }
+
+  /** The wait has a timeout of its own, because a request that got only the rest of one could end in doubt. */
+  async #attemptInTurn<T>(request: Request): Promise<Response<T>> {
+    const expired = new Flag();
+    const timer = setTimeout(() => expired.set(), Math.min(request.timeout ?? this.timeout, MAX_TIMER_MS));
+    const granted = await this.#keyRequests.acquire(expired);
+    clearTimeout(timer);
+    if (!granted) throw new UnavailableError("earlier calls for keys and timers are still waiting");
+    return this.#attempt<T>(request).finally(() => this.#keyRequests.release());
   }
 
   /** Sends a request once, and moves to the next broker if this one fails. */

@@ -207,3 +207,21 @@ test("a global fetch that the application has replaced is used", async (t) => {
   t.mock.method(globalThis, "fetch", async () => reply(200, { mocked: true }));
   assert.deepEqual(await read(new Queen({ url })), { mocked: true });
 });
+
+test("at most 64 calls for keys, timers and schedules are under way, and other calls pass them", async () => {
+  let release;
+  const released = new Promise((resolve) => (release = resolve));
+  const { queen, requests } = mock(async ({ method }) => (method === "GET" || (await released), reply(200)), {
+    maxAttempts: 1,
+    timeout: 600_000,
+  });
+  const routes = ["kv/n/k", "timers/q/k", "schedules/q/k"];
+  const calls = Array.from({ length: 200 }, (_, i) => queen.request("DELETE", `/api/v1/${routes[i % 3]}`));
+  await until(() => requests.length >= 64);
+  await read(queen);
+  await assert.rejects(queen.request("GET", "/api/v1/kv/n/k", { timeout: 1 }), UnavailableError);
+  assert.equal(requests.length, 65);
+  release();
+  await Promise.all(calls);
+  assert.equal(requests.length, 201);
+});

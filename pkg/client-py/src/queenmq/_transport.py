@@ -7,8 +7,9 @@ import random
 import re
 import socket
 import ssl
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from functools import cache
 from importlib import metadata
 from time import monotonic, sleep
@@ -37,6 +38,10 @@ MAX_BACKOFF = 5.0
 _MIN_BACKOFF = 0.05
 _MAX_RETRY_AFTER = 60.0
 _MAX_WORKER_NAME_BYTES = 200
+# A broker serves these routes with a few connections, and rejects what waits too long for one, so thousands of calls
+# at once would use up their attempts.
+_KEY_ROUTES = re.compile(r"/api/v1/(kv|timers|schedules)([/?]|$)")
+_MAX_KEY_REQUESTS = 64
 
 Query = Mapping[str, str | int | float | bool | None]
 
@@ -195,6 +200,7 @@ class Transport:
             if not re.fullmatch(r"[\w!#$%&'*+.^`|~-]+", name, re.ASCII):
                 raise InvalidInputError(f"{name!r} is no header name")
             self._headers[name.lower()] = _header_value(f"the header {name}", value)
+        self._key_requests = PerProcess(lambda: threading.Semaphore(_MAX_KEY_REQUESTS))
         self._current = 0
         self._accepted = False  # A broker has accepted a request.
 
@@ -230,7 +236,8 @@ class Transport:
         waits_until = source.expires if source else 0
         while True:
             try:
-                return self._attempt(method, path, body, timeout or self.timeout, idempotent, expect)
+                with self._turn(path, timeout or self.timeout):
+                    return self._attempt(method, path, body, timeout or self.timeout, idempotent, expect)
             except (UnavailableError, UnauthenticatedError) as error:
                 if isinstance(error, UnansweredError) and not idempotent:
                     raise OutcomeUnknownError(f"the outcome is unknown: {error}") from error
@@ -248,6 +255,18 @@ class Transport:
     def queue_options(self, queue: str, attempts: int | None = None, timeout: float | None = None) -> Any:
         path = route("/api/v1/resources/queues/{}?includePartitions=false", queue)
         return self.send("GET", path, attempts=attempts, timeout=timeout, expect="options").json["options"]
+
+    @contextmanager
+    def _turn(self, path: str, timeout: float) -> Iterator[None]:
+        """The wait has a timeout of its own, because a request that got only the rest of one could end in doubt."""
+        places = self._key_requests.get() if _KEY_ROUTES.match(path) else None
+        if places and not places.acquire(timeout=timeout):
+            raise UnavailableError("earlier calls for keys and timers are still waiting")
+        try:
+            yield
+        finally:
+            if places:
+                places.release()
 
     def _attempt(
         self, method: str, path: str, body: str | None, timeout: float, idempotent: bool, expect: str | int | None
