@@ -1,7 +1,7 @@
 import { checkFunction, checkName, checkNumber, checkOptions, MAX_TIMER_MS } from "./check.js";
 import { type Configured, configureRequest, logWarnings } from "./configure.js";
 import type { SqlTransaction } from "./drivers.js";
-import { InvalidInputError, NotFoundError, QueenError } from "./errors.js";
+import { InvalidInputError, NotFoundError } from "./errors.js";
 import { type Given, nameOf, type Queue } from "./job.js";
 import { encode } from "./json.js";
 import * as keys from "./keys.js";
@@ -16,9 +16,10 @@ import { sharesWork } from "./runtime.js";
 import type { BatchHandler, Handler, Subscription } from "./settings.js";
 import * as sql from "./sql.js";
 import { sending } from "./telemetry.js";
+import { TimerSender } from "./timer-sender.js";
 import * as timers from "./timers.js";
 import { Operations, type Transaction, type TransactionResult } from "./transaction.js";
-import { checkResults, path, type QueenOptions, type Query, Transport, withQuery } from "./transport.js";
+import { path, type QueenOptions, type Query, Transport, withQuery } from "./transport.js";
 import { waitFor, type WaitOptions, type WaitState } from "./waits.js";
 import { type Consumer, Worker, type WorkerOptions } from "./worker.js";
 
@@ -45,10 +46,12 @@ const AUTO_ACK = /[?&](auto[_-]?ack|commit[_-]?on[_-]?delivery)=(?!(false|0|no)(
  */
 export class Queen {
   readonly #transport: Transport;
+  readonly #timers: TimerSender;
   #shared: Producer | undefined;
 
   constructor(options: QueenOptions = {}) {
     this.#transport = new Transport(options);
+    this.#timers = new TimerSender(this.#transport);
   }
 
   /** On an edge runtime, only the calls before the next `await` share it. They are known to belong to one request. */
@@ -186,14 +189,7 @@ export class Queen {
   async setTimer<T>(queue: Queue<T>, key: string, data: Given<T>, options: timers.TimerOptions): Promise<timers.Timer> {
     const { message, text } = timers.timerOperation(queue, key, data, options);
     await requireValid([message]);
-    return sending(this.#transport, [message], async () => {
-      type Results = { results: { ok: boolean; status: timers.Timer["status"]; deliverAt: string }[] };
-      const body = `{"operations":[${text()}]}`;
-      const { json } = await this.#transport.send<Results>({ method: "POST", path: "/api/v1/timers", body });
-      const { ok, status, deliverAt } = checkResults(json.results, 1)[0]!;
-      if (!ok) throw new QueenError(`the timer was not set: ${status}`, { code: status });
-      return { status, deliverAt: new Date(deliverAt) };
-    });
+    return sending(this.#transport, [message], () => this.#timers.set(message.members.queue, key, text()));
   }
 
   /** Cancels a timer. */

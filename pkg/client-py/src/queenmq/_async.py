@@ -12,8 +12,10 @@ from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
 
+from . import _check as check
 from . import _sql as sql
 from . import _telemetry as telemetry
+from . import _timers as timers
 from ._bulk import Bulk
 from ._consumer import AsyncConsumer, AsyncOnly
 from ._errors import BufferFullError
@@ -21,11 +23,12 @@ from ._invoke import AsyncMiddleware, noting
 from ._job import JobType, Payload
 from ._message import Message, T, origin
 from ._outcome import Validate
-from ._outgoing import PUSH_OPTIONS, Outgoing, PushItem, PushOptions, PushResult, prepare, prepare_item
+from ._outgoing import PUSH_OPTIONS, MessageOptions, Outgoing, PushItem, PushOptions, PushResult, prepare, prepare_item
 from ._producer import only_result
 from ._queen import Queen
 from ._settings import ConsumeOptions
 from ._threads import PerProcess, Pool, background
+from ._timer_sender import TimerSender
 from ._transaction import Transaction
 from ._transport import DEFAULT_URL, ClientOptions
 from ._waits import Wait, WaitOptions, WaitState
@@ -110,6 +113,7 @@ class AsyncQueen(AsyncOnly):
     ) -> None:
         self._token = _TokenFunction(token, lambda: self._queen._transport.timeout) if callable(token) else None
         self._queen: Queen = Queen(url, token=self._token if callable(token) else token, **options)
+        self._timers = TimerSender(self._queen._transport)
 
     if not TYPE_CHECKING:
         # Wrappers around the methods would hide from mocks and frameworks that those are coroutine functions.
@@ -215,11 +219,27 @@ class AsyncQueen(AsyncOnly):
                 return state
             await asyncio.sleep(state)
 
+    async def set_timer(
+        self,
+        queue: str | JobType[T],
+        key: check.Name,
+        data: Payload[T],
+        *,
+        delay: check.Seconds,
+        **options: Unpack[MessageOptions],
+    ) -> timers.Timer:
+        """See `Queen.set_timer`. Timers that are set together, as by `asyncio.gather`, share requests."""
+        self._note_loop()
+        transport, message = self._queen._transport, timers.timer_message(queue, key, data, delay, options)
+        with telemetry.sending(transport, [message]):
+            text = timers.timer_operation(message)
+            shared = await self._timers.share(message, text)
+            return timers.timer_of(shared or (await self._run(lambda: timers.send(transport, [text])))[0])
+
     configure = _in_thread(Queen.configure)
     set_limits = _in_thread(Queen.set_limits)
     get_limits = _in_thread(Queen.get_limits)
     delete_limits = _in_thread(Queen.delete_limits)
-    set_timer = _in_thread(Queen.set_timer)
     cancel_timer = _in_thread(Queen.cancel_timer)
     set_schedule = _in_thread(Queen.set_schedule)
     get_schedule = _in_thread(Queen.get_schedule)

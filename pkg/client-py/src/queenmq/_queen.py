@@ -18,10 +18,10 @@ from . import _timers as timers
 from . import _waits as waits
 from ._bulk import Bulk
 from ._consumer import Consumer
-from ._errors import InvalidInputError, NotFoundError, QueenError
+from ._errors import InvalidInputError, NotFoundError
 from ._invoke import Middleware
 from ._job import JobType, Payload, queue_of
-from ._json import encode, parse_time
+from ._json import encode
 from ._message import Message, T, origin
 from ._outcome import Validate
 from ._outgoing import PUSH_OPTIONS, MessageOptions, PushItem, PushOptions, PushResult, prepare
@@ -30,7 +30,7 @@ from ._queue_options import QueueOptions
 from ._settings import ConsumeOptions
 from ._threads import PerProcess
 from ._transaction import Transaction
-from ._transport import DEFAULT_URL, ClientOptions, Query, Transport, check_results, route, with_query
+from ._transport import DEFAULT_URL, ClientOptions, Query, Transport, route, with_query
 from ._worker import Worker
 
 if TYPE_CHECKING:
@@ -216,12 +216,7 @@ class Queen:
         """Pushes a message later. It replaces the timer that has the same queue and key. A sweeper must be running."""
         message = timers.timer_message(queue, key, data, delay, options)
         with telemetry.sending(self._transport, [message]):
-            body = f'{{"operations":[{timers.timer_operation(message)}]}}'
-            response = self._transport.send("POST", "/api/v1/timers", body, idempotent=False, expect="results")
-            [result] = check_results(response.json["results"], 1)
-            if not result["ok"]:
-                raise QueenError(f"the timer was not set: {result['status']}", code=result["status"])
-        return timers.Timer(result["status"], parse_time(result["deliverAt"]))
+            return timers.timer_of(timers.send(self._transport, [timers.timer_operation(message)])[0])
 
     def cancel_timer(self, queue: str | JobType[Any], key: check.Name) -> Literal["cancelled", "absent", "too_late"]:
         """Cancels a timer. `absent` means that it has fired or never existed, and `too_late` that it is being fired."""

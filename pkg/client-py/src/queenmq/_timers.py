@@ -8,9 +8,10 @@ from datetime import datetime
 from typing import Any, Literal, TypedDict
 
 from . import _check as check
-from ._errors import InvalidInputError
+from ._errors import InvalidInputError, QueenError
 from ._json import parse_time, present, with_member
 from ._outgoing import MESSAGE_OPTIONS, MessageOptions, Outgoing, prepare
+from ._transport import Transport, check_results
 
 
 @dataclass(frozen=True)
@@ -66,6 +67,18 @@ def timer_operation(message: Outgoing) -> str:
     members = dict(message.members)
     members["txn"] = members.pop("transactionId")
     return with_member(members, "payloadJson", message.payload)
+
+
+def send(transport: Transport, operations: list[str]) -> list[Any]:
+    body = f'{{"operations":[{",".join(operations)}]}}'
+    response = transport.send("POST", "/api/v1/timers", body, idempotent=False, expect="results")
+    return check_results(response.json["results"], len(operations))
+
+
+def timer_of(result: dict[str, Any]) -> Timer:
+    if not result["ok"]:
+        raise QueenError(f"the timer was not set: {result['status']}", code=result["status"])
+    return Timer(result["status"], parse_time(result["deliverAt"]))
 
 
 def schedule_body(queue: object, data: object, options: ScheduleOptions) -> str:
