@@ -15,19 +15,17 @@ import (
 
 // The limits of dlq redrive. The most of --max bounds the memory of the plan.
 const (
-	defaultRedriveMax      = 10_000
-	mostRedriveMax         = 1_000_000
-	defaultRedriveParallel = 4
-	mostRedriveParallel    = 64
+	defaultRedriveMax = 10_000
+	mostRedriveMax    = 1_000_000
 )
 
 func newDLQRedrive(a *app) *cobra.Command {
-	var options redrive.Options
+	var to client.ReplayOptions
 	cmd := &cobra.Command{
 		Use:   "redrive QUEUE",
 		Short: "Replay the dead letters of a queue",
 		Long: `Replay the oldest dead letters that match the filters. Each partition is replayed in
-order, and stops at its first failure.
+order. The command stops at a failure, and before a dead letter that cannot be read.
 
 Each message goes only to the group that gave it up. With --only-group=false every group
 receives it, as by default with a --to-queue that no other group of the queue reads. A
@@ -41,45 +39,42 @@ if none matches. Running it again continues with the rest.`,
 		Args: requireQueue,
 	}
 	flags, confirm := addDeadLetterFlags(cmd, anyArgument), addYes(cmd)
-	addReplayFlags(cmd, &options.Replay)
-	cmd.Flags().IntVar(&options.Parallel, "parallel", defaultRedriveParallel, "partitions to replay at once")
+	addReplayFlags(cmd, &to)
+	cmd.Flags().Int("parallel", 0, "has no effect, because the broker replays in batches")
 	most := cmd.Flags().Int("max", defaultRedriveMax, "most dead letters to replay")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only count")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		filter := flags.filter()
-		switch {
-		case *most < 1 || *most > mostRedriveMax:
+		if *most < 1 || *most > mostRedriveMax {
 			return usagef("--max is %d; use 1 to %d", *most, mostRedriveMax)
-		case options.Parallel < 1 || options.Parallel > mostRedriveParallel:
-			return usagef("--parallel is %d; use 1 to %d", options.Parallel, mostRedriveParallel)
 		}
-		if err := a.chooseReceivers(cmd.Context(), filter, &options.Replay); err != nil {
+		if err := a.chooseReceivers(cmd.Context(), filter, &to); err != nil {
 			return err
 		}
 		var unconfirmed error
 		if !*dryRun {
-			unconfirmed = confirm("replay dead letters of queue %q to %s", filter.Queue, receivers(filter.Queue, options.Replay))
+			unconfirmed = confirm("replay dead letters of queue %q to %s", filter.Queue, receivers(filter.Queue, to))
 		}
 		// The plan comes first, so that the groups that would get a repeat are known before the confirmation.
-		plan, err := a.planRedrive(cmd.Context(), filter, *most, options.Replay)
+		plan, err := a.planRedrive(cmd.Context(), filter, *most, to)
 		if errors.Is(err, errNothing) {
 			return cmp.Or(unconfirmed, err)
 		} else if err != nil {
 			return err
 		}
-		repeated, err := a.warnAboutReplay(cmd.Context(), filter.Queue, plan.Groups, options.Replay)
+		repeated, err := a.warnAboutReplay(cmd.Context(), filter.Queue, plan.Groups, to)
 		if err = cmp.Or(err, unconfirmed); err != nil {
 			return err
 		}
 		if *dryRun {
 			left := plan.Matched - plan.Selected - plan.GroupDeleted
 			result := map[string]any{
-				"dryRun": true, "wouldReplay": plan.Selected, "partitions": len(plan.Partitions), "notSent": left,
+				"dryRun": true, "wouldReplay": plan.Selected, "partitions": plan.Partitions, "notSent": left,
 				"groupDeleted": plan.GroupDeleted, "repeatedFor": repeated,
 			}
-			return a.out.Summary(result, "would-replay=%d partitions=%d not-sent=%d%s", plan.Selected, len(plan.Partitions), left, groupDeletedCount(plan))
+			return a.out.Summary(result, "would-replay=%d partitions=%d not-sent=%d%s", plan.Selected, plan.Partitions, left, groupDeletedCount(plan))
 		}
-		return a.redrive(cmd.Context(), plan, options)
+		return a.redrive(cmd.Context(), plan, filter, to)
 	}
 	return cmd
 }
@@ -120,10 +115,9 @@ func (a *app) planRedrive(ctx context.Context, filter client.DeadLetterFilter, m
 	return plan, nil
 }
 
-func (a *app) redrive(ctx context.Context, plan redrive.Plan, options redrive.Options) error {
+func (a *app) redrive(ctx context.Context, plan redrive.Plan, filter client.DeadLetterFilter, to client.ReplayOptions) error {
 	progress := a.out.Progress("dead letters replayed")
-	options.Progress = progress.Add
-	result, failure := plan.Run(ctx, a.client, options)
+	result, failure := plan.Run(ctx, a.client, filter, to, progress.Add)
 	progress.Stop()
 	err := a.out.Summary(result, "replayed=%d duplicate=%d gone=%d failed=%d not-sent=%d%s",
 		result.Replayed, result.Duplicate, result.Gone, result.Failed, result.NotSent, groupDeletedCount(plan))

@@ -1,5 +1,5 @@
-// Package redrive replays dead letters one by one. Unlike the broker's own redrive, which passes over
-// a dead letter that it cannot replay, it stops that partition, so that no later one overtakes it.
+// Package redrive replays dead letters with the broker's redrive. That passes over a dead letter which it cannot
+// read, so a plan ends before the first such one, and no later one overtakes it.
 package redrive
 
 import (
@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/queenmq/queen/pkg/client"
 )
@@ -15,17 +16,22 @@ import (
 // ErrSeveralGroups means that a redrive would replay one message more than once.
 var ErrSeveralGroups = errors.New("several groups gave up the same message")
 
-// Plan holds the dead letters to replay, without their payloads.
+// Plan describes the dead letters to replay.
 type Plan struct {
-	// Partitions has the ids of each partition's dead letters, in the order of their messages.
-	Partitions [][]string
-	// Matched counts all dead letters, Selected those in Partitions, and Timers those of timers,
+	// Partitions counts the partitions of the selected dead letters.
+	Partitions int
+	// Matched counts all dead letters, Selected those to replay, and Timers those of timers,
 	// which cannot be replayed.
 	Matched, Selected, Timers int
 	// GroupDeleted counts those that OnlyGroup cannot replay, because their group no longer reads the queue.
 	GroupDeleted int
 	// Groups has the groups of the selected ones.
 	Groups []string
+
+	// until is the last time of failure to replay. It also keeps out what fails again during the redrive.
+	until time.Time
+	// unreadable describes the dead letter before which the plan ends, or is nil.
+	unreadable error
 }
 
 // Selection says which dead letters a plan takes.
@@ -52,8 +58,9 @@ func positionOf(d client.DeadLetter) position {
 
 type entry struct {
 	position
-	id, group string
-	failedAt  int64
+	id, group    string
+	failedAt     int64 // in milliseconds
+	payloadError string
 }
 
 // NewPlan selects the oldest dead letters of one queue. It may read the list twice, and
@@ -76,30 +83,32 @@ func NewPlan(list iter.Seq2[client.DeadLetter, error], s Selection, progress fun
 			continue
 		}
 		groups[d.Group] = true
-		if entries = append(entries, entry{positionOf(d), d.ID, d.Group, d.FailedAt.UnixNano()}); len(entries) >= 2*s.Most {
+		if entries = append(entries, entry{positionOf(d), d.ID, d.Group, d.FailedAt.UnixMilli(), d.PayloadError}); len(entries) >= 2*s.Most {
 			entries = oldest(entries, s.Most)
 		}
 	}
 	entries = oldest(entries, s.Most)
+	if i := slices.IndexFunc(entries, func(e entry) bool { return e.payloadError != "" }); i >= 0 {
+		first := entries[i]
+		plan.unreadable = fmt.Errorf("%s cannot be read: %s; pass it with --from or --partition, or delete it", first.id, first.payloadError)
+		entries = entries[:slices.IndexFunc(entries, func(e entry) bool { return e.failedAt == first.failedAt })]
+	}
 	if len(groups) > 1 && !s.OnlyGroup {
 		if err := checkGroups(list, entries, progress); err != nil {
 			return Plan{}, err
 		}
 	}
 	plan.Selected = len(entries)
-	slices.SortStableFunc(entries, func(a, b entry) int {
-		return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.offset, b.offset))
-	})
-	for i, e := range entries {
-		if i == 0 || e.partition != entries[i-1].partition {
-			plan.Partitions = append(plan.Partitions, nil)
-		}
+	partitions := map[string]bool{}
+	for _, e := range entries {
+		partitions[e.partition] = true
 		if !slices.Contains(plan.Groups, e.group) {
 			plan.Groups = append(plan.Groups, e.group)
 		}
-		last := &plan.Partitions[len(plan.Partitions)-1]
-		*last = append(*last, e.id)
+		// A listing has whole milliseconds, and the database microseconds.
+		plan.until = time.UnixMilli(e.failedAt).Add(time.Millisecond - time.Microsecond).UTC()
 	}
+	plan.Partitions = len(partitions)
 	return plan, nil
 }
 

@@ -2,22 +2,13 @@ package redrive
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/queenmq/queen/pkg/client"
 )
 
-// Options are the options of [Plan.Run].
-type Options struct {
-	// Replay says who receives the messages.
-	Replay client.ReplayOptions
-	// Parallel is the number of partitions that are replayed at once. It must be positive.
-	Parallel int
-	// Progress is told of each dead letter that was sent.
-	Progress func(n int)
-}
+// callSize is the most dead letters of one request, so that progress shows and an interrupt takes effect.
+const callSize = 1000
 
 // Result counts each matching dead letter once.
 type Result struct {
@@ -26,80 +17,45 @@ type Result struct {
 	// replayed or deleted in the meantime.
 	Duplicate int `json:"duplicate"`
 	Gone      int `json:"gone"`
-	Failed    int `json:"failed"`
-	NotSent   int `json:"notSent"`
+	// Failed counts those that cannot be read, and all of a request that has failed.
+	Failed  int `json:"failed"`
+	NotSent int `json:"notSent"`
 	// GroupDeleted is that of the plan.
 	GroupDeleted int `json:"groupDeleted"`
 }
 
-// run is the state that the workers share.
-type run struct {
-	mu      sync.Mutex // protects the fields below
-	waiting [][]string
-	result  Result
-	failure error
-}
-
-// Run replays the plan, and returns the first failure with the result. A failure stops its own
-// partition. One that would recur in every partition also keeps further ones from starting.
-func (p Plan) Run(ctx context.Context, c *client.Client, options Options) (Result, error) {
-	r := &run{waiting: p.Partitions, result: Result{NotSent: p.Matched - p.GroupDeleted, GroupDeleted: p.GroupDeleted}}
-	var workers sync.WaitGroup
-	for range options.Parallel {
-		workers.Go(func() {
-			for ids := r.next(); ids != nil; ids = r.next() {
-				for _, id := range ids {
-					replayed, err := c.ReplayDeadLetter(ctx, id, options.Replay)
-					options.Progress(1)
-					if !r.record(id, replayed, err) {
-						break
-					}
-				}
-			}
-		})
+// Run replays the plan, which was made from the dead letters of the filter, and stops at the first failure.
+func (p Plan) Run(ctx context.Context, c *client.Client, filter client.DeadLetterFilter, to client.ReplayOptions, progress func(n int)) (Result, error) {
+	result := Result{NotSent: p.Matched - p.GroupDeleted, GroupDeleted: p.GroupDeleted}
+	count := func(into *int, n int) { *into, result.NotSent = *into+n, result.NotSent-n }
+	if filter.To.IsZero() || p.until.Before(filter.To) {
+		filter.To = p.until
 	}
-	workers.Wait()
-	return r.result, r.failure
-}
-
-// next returns the ids of a partition that has not been started, or nil.
-func (r *run) next() (ids []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.waiting) > 0 {
-		ids, r.waiting = r.waiting[0], r.waiting[1:]
-	}
-	return ids
-}
-
-// record counts one replay, and reports whether its partition can continue.
-func (r *run) record(id string, replayed client.Replayed, err error) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.result.NotSent--
-	switch {
-	case err == nil && replayed.Result == "duplicate":
-		r.result.Duplicate++
-	case err == nil:
-		r.result.Replayed++
-	case errors.Is(err, client.ErrNotFound):
-		r.result.Gone++
-	default:
-		r.result.Failed++
-		if r.failure == nil {
-			r.failure = fmt.Errorf("replay %s: %w", id, err)
+	for left := p.Selected; left > 0; {
+		options := client.RedriveOptions{ToQueue: to.Queue, OnlyGroup: to.OnlyGroup, AllGroups: to.AllGroups, Limit: min(left, callSize)}
+		done, err := c.Redrive(ctx, filter, options)
+		if err != nil {
+			count(&result.Failed, options.Limit)
+			return result, err
 		}
-		if affectsAll(err) {
-			r.waiting = nil
+		take := func(into *int, most int64) {
+			n := min(int(most), left)
+			count(into, n)
+			progress(n)
+			left -= n
 		}
-		return false
+		take(&result.Replayed, done.Replayed)
+		take(&result.Duplicate, done.AlreadyReplayed)
+		if skipped := done.Skipped.KeyMissing + done.Skipped.Unreadable; skipped > 0 {
+			take(&result.Failed, skipped)
+			return result, fmt.Errorf("the broker could not read %d; 'dlq retry' replays one alone", skipped)
+		}
+		if done.Replayed == 0 || done.Remaining == 0 {
+			take(&result.Gone, int64(left))
+		}
 	}
-	return true
-}
-
-// affectsAll reports whether an error concerns the connection, the token or the load of the broker,
-// rather than one dead letter.
-func affectsAll(err error) bool {
-	response, ok := errors.AsType[*client.Error](err)
-	return !ok || response.RetryAfter > 0 || errors.Is(err, client.ErrUnauthenticated) || errors.Is(err, client.ErrForbidden)
+	if p.unreadable != nil {
+		count(&result.Failed, 1)
+	}
+	return result, p.unreadable
 }

@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -218,23 +220,50 @@ func TestRedriveKeepsTheOrderOfAPartition(t *testing.T) {
 
 	const redrive = "dlq redrive --queue orders --cg g --to-queue again "
 	o.sh(redrive, 1, "--yes")
-	o.sh(redrive+"--dry-run --parallel 65", 1, "1 to 64")
 	o.sh(redrive+"--dry-run --max 1000001", 1, "1 to 1000000")
 	o.prints(redrive+"--dry-run --parallel 64 --max 1000000", "would-replay=6 partitions=2 not-sent=0")
 	require.Equal(t, "replayed=1 duplicate=0 gone=0 failed=0 not-sent=5\n", o.sh(redrive+"--max 1 --yes", 2, "5 of 6").stdout)
 
-	var failing string
-	for _, d := range o.DLQ(t, "orders", "") {
-		if d.Partition == "a" && *d.Offset == 1 {
-			failing = d.ID
-		}
-	}
-	proxy := o.proxy(t, "/api/v1/dlq/"+failing+"/replay", func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+	failing := o.proxy(t, "/api/v1/dlq/redrive", func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
 		w.WriteHeader(http.StatusInternalServerError)
 	})
-	require.Equal(t, "replayed=3 duplicate=0 gone=0 failed=1 not-sent=1\n", o.sh(redrive+"--yes --server "+proxy, 2, failing).stdout)
+	require.Equal(t, "replayed=0 duplicate=0 gone=0 failed=5 not-sent=0\n", o.sh(redrive+"--only-group=false --yes --server "+failing, 2, "500").stdout)
 
-	o.prints(redrive+"--yes", "replayed=2 duplicate=0 gone=0 failed=0 not-sent=0")
+	// The last dead letter of partition a is listed as a broker without its key lists it.
+	var unreadable string
+	for _, d := range o.DLQ(t, "orders", "") {
+		if d.Partition == "a" && *d.Offset == 2 {
+			unreadable = d.ID
+		}
+	}
+	keyless := o.proxy(t, "/api/v1/dlq", func(w http.ResponseWriter, r *http.Request, broker http.Handler) {
+		listed := httptest.NewRecorder()
+		r.Header.Del("Accept-Encoding")
+		broker.ServeHTTP(listed, r)
+		fmt.Fprint(w, strings.Replace(listed.Body.String(), unreadable+`"`, unreadable+`","error":"no key"`, 1))
+	})
+	require.Equal(t, "replayed=1 duplicate=0 gone=0 failed=1 not-sent=3\n", o.sh(redrive+"--yes --server "+keyless, 2, unreadable, "no key").stdout)
+
+	o.prints(redrive+"--yes", "replayed=4 duplicate=0 gone=0 failed=0 not-sent=0")
 	o.column("messages list --queue again --partition a", "data", "2 1 0")
 	require.Empty(t, o.sh(redrive+"--yes", 4).stderr)
+}
+
+func TestRedriveSendsARequestForAThousandDeadLetters(t *testing.T) {
+	o := withOrders(t)
+	var lines strings.Builder
+	for i := range 1001 {
+		fmt.Fprintf(&lines, `{"id":%d}`+"\n", i)
+	}
+	o.run(t, lines.String(), "push", "many", "--partition-key", "id").exits(t, 0)
+	popped := o.sh("pop many --cg g -n 1001", 0).stdout
+	o.run(t, strings.ReplaceAll(popped, `"leaseId"`, `"status":"dlq","leaseId"`), "ack", "--batch", "-").exits(t, 0)
+
+	var requests atomic.Int64
+	proxy := o.proxy(t, "POST /api/v1/dlq/", func(w http.ResponseWriter, r *http.Request, broker http.Handler) {
+		requests.Add(1)
+		broker.ServeHTTP(w, r)
+	})
+	o.prints("dlq redrive many --yes --server "+proxy, "replayed=1001 duplicate=0 gone=0 failed=0 not-sent=0")
+	require.EqualValues(t, 2, requests.Load())
 }
