@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/exaring/otelpgx"
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"go.opentelemetry.io/otel/metric"
 	metricnoop "go.opentelemetry.io/otel/metric/noop"
@@ -24,15 +25,32 @@ func WithTelemetry(tracers trace.TracerProvider, meters metric.MeterProvider) Op
 		meters = metricnoop.NewMeterProvider()
 	}
 	return func(c *pgxpool.Config) {
-		c.ConnConfig.Tracer = otelpgx.NewTracer(
+		c.ConnConfig.Tracer = tracer{otelpgx.NewTracer(
 			otelpgx.WithTracerProvider(tracers),
 			otelpgx.WithMeterProvider(meters),
 			otelpgx.WithSpanNameCtxFunc(spanName),
 			otelpgx.WithMetricOperationName(spanName),
 			// Stat reports connection waits, and a span for each would be noise.
 			otelpgx.WithDisableAcquireTracer(),
-		)
+		)}
 	}
+}
+
+// tracer records a batch like a query, because otelpgx gives the duration of a batch no name.
+type tracer struct{ *otelpgx.Tracer }
+
+func (t tracer) TraceBatchStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceBatchStartData) context.Context {
+	var last pgx.TraceQueryStartData
+	for _, q := range data.Batch.QueuedQueries {
+		last.SQL = q.SQL
+	}
+	return t.TraceQueryStart(ctx, conn, last)
+}
+
+func (tracer) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData) {}
+
+func (t tracer) TraceBatchEnd(ctx context.Context, conn *pgx.Conn, data pgx.TraceBatchEndData) {
+	t.TraceQueryEnd(ctx, conn, pgx.TraceQueryEndData{Err: data.Err})
 }
 
 func spanName(ctx context.Context, _ string) string {
