@@ -12,6 +12,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -101,11 +102,13 @@ func (s *Service) Configure(ctx context.Context, by Caller, queue string, option
 	}
 	storing, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	var stored json.RawMessage
-	previous, err := s.database().EphemeralOptions(storing, by.Tenant, queue)
-	if err == nil {
-		stored, err = s.database().DeclareEphemeral(storing, by.Tenant, queue, text)
-	}
+	var previous json.RawMessage
+	stored, err := entry.InSlot(storing, s.Gate.Slots, "declare", func(ctx context.Context) (_ json.RawMessage, err error) {
+		if previous, err = s.database().EphemeralOptions(ctx, by.Tenant, queue); err != nil {
+			return nil, err
+		}
+		return s.database().DeclareEphemeral(ctx, by.Tenant, queue, text)
+	})
 	if err != nil {
 		return nil, nil, databaseError(wire.CodeEphemeralConfigureFailed, "the declaration could not be stored", err)
 	}
@@ -143,7 +146,9 @@ func (s *Service) Delete(ctx context.Context, by Caller, queue string) (Deletion
 	c := &call{Caller: by, Verb: verbDelete, Queue: queue}
 	storing, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	declared, err := s.database().UndeclareEphemeral(storing, by.Tenant, queue)
+	declared, err := entry.InSlot(storing, s.Gate.Slots, "undeclare", func(ctx context.Context) (bool, error) {
+		return s.database().UndeclareEphemeral(ctx, by.Tenant, queue)
+	})
 	if err != nil && (!dbcall.Outage(err) || dbcall.Unconfirmed(err) || s.queues.Declared(c.key())) {
 		return Deletion{}, databaseError(wire.CodeEphemeralDeleteFailed, "the declaration could not be removed", err)
 	}

@@ -105,11 +105,13 @@ func (s *Service) Suspend(ctx context.Context, call *entry.Call, tenant uuid.UUI
 	if err := enter(call, entry.SuspendTenant, tenant); err != nil {
 		return nil, err
 	}
-	switch err := s.database().SuspendTenant(ctx, tenant); {
+	switch _, err := entry.InSlot(ctx, s.Gate.Slots, "suspend", func(ctx context.Context) (any, error) {
+		return nil, s.database().SuspendTenant(ctx, tenant)
+	}); {
 	case errors.Is(err, ErrTenantInSplit):
 		return nil, conflicts["split"]
 	case err != nil:
-		return nil, dbcall.Failed("suspend", err)
+		return nil, err
 	}
 	committed := time.Now()
 	if err := s.awaitWriters(ctx, tenant); err != nil {
@@ -153,9 +155,9 @@ func (s *Service) Resume(ctx context.Context, call *entry.Call, tenant uuid.UUID
 		return nil, err
 	}
 	call.Note(slog.Bool(keyForce, force))
-	obstacle, err := s.database().ResumeTenant(ctx, tenant, force)
+	obstacle, err := entry.InSlot(ctx, s.Gate.Slots, "resume", func(ctx context.Context) (string, error) { return s.database().ResumeTenant(ctx, tenant, force) })
 	if err != nil {
-		return nil, dbcall.Failed("resume", err)
+		return nil, err
 	}
 	if obstacle != "" {
 		return nil, conflicts[obstacle]
@@ -176,9 +178,9 @@ func (s *Service) Erase(ctx context.Context, call *entry.Call, tenant uuid.UUID)
 	if err := enter(call, entry.EraseTenant, tenant); err != nil {
 		return nil, false, err
 	}
-	switch outcome, err := s.database().EraseTenant(ctx, tenant); {
+	switch outcome, err := entry.InSlot(ctx, s.Gate.Slots, "erase", func(ctx context.Context) (string, error) { return s.database().EraseTenant(ctx, tenant) }); {
 	case err != nil:
-		return nil, false, dbcall.Failed("erase", err)
+		return nil, false, err
 	case outcome == "begun":
 		committed := time.Now()
 		s.eraseSome(ctx, tenant)

@@ -23,7 +23,7 @@ var ErrTenantInSplit = errors.New("a split has suspended the tenant")
 // begun can commit until AwaitWriters has succeeded.
 func (d Database) SuspendTenant(ctx context.Context, tenant uuid.UUID) error {
 	var accepted bool
-	err := sqlcall.For(d.DB, tenant).Row(ctx, "suspend tenant", `SELECT queen.tenant_suspend_v1($1)`, []any{tenant}, &accepted)
+	err := sqlcall.For(d.DB, tenant).Yielding().Row(ctx, "suspend tenant", `SELECT queen.tenant_suspend_v1($1)`, []any{tenant}, &accepted)
 	if err == nil && !accepted {
 		return ErrTenantInSplit
 	}
@@ -33,7 +33,7 @@ func (d Database) SuspendTenant(ctx context.Context, tenant uuid.UUID) error {
 // ResumeTenant makes a tenant active (tenant_resume_v1). Otherwise obstacle is "erasing", "split" or, without
 // force, "otherCell".
 func (d Database) ResumeTenant(ctx context.Context, tenant uuid.UUID, force bool) (obstacle string, err error) {
-	err = sqlcall.For(d.DB, tenant).Row(ctx, "resume tenant", `SELECT COALESCE(queen.tenant_resume_v1($1, $2), '')`, []any{tenant, force}, &obstacle)
+	err = sqlcall.For(d.DB, tenant).Yielding().Row(ctx, "resume tenant", `SELECT COALESCE(queen.tenant_resume_v1($1, $2), '')`, []any{tenant, force}, &obstacle)
 	return obstacle, err
 }
 
