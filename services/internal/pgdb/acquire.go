@@ -41,11 +41,8 @@ func (db *DB) acquire(ctx context.Context, name string) (*pgxpool.Conn, error) {
 	limit, cause := db.timeout(ctx, name)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, cause)
 	defer cancel()
-	waiting := db.waiting.Add(1)
+	db.waiting.Add(1)
 	defer db.waiting.Add(-1)
-	if most := db.cfg.MaxWaiting; most > 0 && waiting > int64(most) {
-		return nil, fmt.Errorf("%w: %d callers are waiting", ErrExhausted, most)
-	}
 	if err := db.shares.Acquire(ctx, name); err != nil {
 		if err = withContextCause(ctx, err); db.open() == 0 { // the others still wait for the server
 			return nil, fmt.Errorf("%w: %w", ErrPool, err)

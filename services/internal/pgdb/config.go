@@ -79,11 +79,12 @@ type Config struct {
 	// AcquireTimeout limits the wait for a connection when the pool is full. The default is 10 s. A
 	// caller that opens a new connection gets at least the connect timeout.
 	AcquireTimeout time.Duration `ignored:"true"`
-	// MaxWaiting limits the number of callers that acquire a connection concurrently, including
-	// those that do not have to wait. Zero means no limit.
+	// MaxWaiting limits the callers that wait for one share of a Shared pool. Zero means no limit.
 	MaxWaiting int `ignored:"true"`
 	// Shared keeps the calls of one name from taking all connections, by the rule of shares.Fits.
 	Shared bool `ignored:"true"`
+	// ByTenant gives each tenant of DoFor its own share for each name.
+	ByTenant bool `ignored:"true"`
 	// ServerEnds makes the server enforce the statement timeout. A statement that times out is then
 	// known to be rolled back, and the session stays usable. The client-side timeout becomes a
 	// fallback.

@@ -78,6 +78,7 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 		errLate:      fmt.Errorf("no connection before the deadline: %w", context.DeadlineExceeded),
 		errConnect:   fmt.Errorf("no new connection within %s: %w", connectTimeout, context.DeadlineExceeded),
 	}
+	db.shares.MaxWaiting = cfg.MaxWaiting
 	db.tracker = newTracker()
 	db.tracker.oneCell = cfg.OneCell
 	if cfg.Follows != nil {
@@ -183,7 +184,16 @@ func (db *DB) openSession(ctx context.Context) (*pgx.Conn, error) {
 // fn must run one statement or one transaction and keep no state between calls. Do calls it again
 // if the server aborted it because a function that it uses was replaced concurrently.
 func (db *DB) Do(ctx context.Context, name string, fn func(ctx context.Context, conn *pgx.Conn) error) error {
-	return withRetries(ctx, name, func(ctx context.Context) error { return db.try(ctx, name, fn) })
+	return db.DoFor(ctx, [16]byte{}, name, fn)
+}
+
+// DoFor is Do for a call of one tenant.
+func (db *DB) DoFor(ctx context.Context, tenant [16]byte, name string, fn func(ctx context.Context, conn *pgx.Conn) error) error {
+	share := name
+	if db.cfg.ByTenant {
+		share += string(tenant[:])
+	}
+	return withRetries(ctx, name, func(ctx context.Context) error { return db.try(ctx, share, fn) })
 }
 
 // DoOn is like Do, but runs on the caller's session. The session stays open after the server's

@@ -12,6 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	"go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
@@ -195,16 +197,17 @@ func TestStatCountsWaitingCallers(t *testing.T) {
 func TestFullPoolRejectsCallersBeyondMaxWaiting(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
-	cfg.PoolSize, cfg.MaxWaiting, cfg.AcquireTimeout = 2, 1, time.Minute
+	cfg.PoolSize, cfg.MaxWaiting, cfg.AcquireTimeout, cfg.Shared = 2, 1, time.Minute, true
 	db := open(t, cfg)
 	release := occupy(t, db, 2)
-	waits := make(chan error, 1)
-	go func() {
-		_, err := get(t.Context(), db, "SELECT 'late'")
-		waits <- err
-	}()
-	require.Eventually(t, func() bool { return db.Stat().Waiting == 1 }, time.Minute, time.Millisecond)
-	_, err := get(t.Context(), db, "SELECT 'too many'")
+	waits := make(chan error, 2)
+	for range 2 {
+		go func() {
+			_, err := get(t.Context(), db, "SELECT 'late'")
+			waits <- err
+		}()
+	}
+	err := <-waits
 	require.ErrorIs(t, err, pgdb.ErrExhausted)
 	require.ErrorIs(t, err, pgdb.ErrPool)
 	release()
@@ -413,6 +416,27 @@ func TestSpansAreNamedAfterTheCall(t *testing.T) {
 		}
 	}
 	require.Contains(t, names, "get")
+}
+
+func TestTheDurationOfABatchHasTheNameOfItsCall(t *testing.T) {
+	t.Parallel()
+	reader := metric.NewManualReader()
+	db := open(t, pgtest.Empty(t), pgdb.WithTelemetry(nil, metric.NewMeterProvider(metric.WithReader(reader))))
+	require.NoError(t, db.Do(t.Context(), "two statements", func(ctx context.Context, conn *pgx.Conn) error {
+		return conn.SendBatch(ctx, &pgx.Batch{QueuedQueries: []*pgx.QueuedQuery{{SQL: "SELECT 1"}, {SQL: "SELECT 2"}}}).Close()
+	}))
+	var all metricdata.ResourceMetrics
+	require.NoError(t, reader.Collect(t.Context(), &all))
+	var calls uint64
+	for _, m := range all.ScopeMetrics[0].Metrics {
+		durations, _ := m.Data.(metricdata.Histogram[float64])
+		for _, p := range durations.DataPoints {
+			if name, _ := p.Attributes.Value("db.operation.name"); name.AsString() == "two statements" {
+				calls += p.Count
+			}
+		}
+	}
+	require.EqualValues(t, 1, calls)
 }
 
 // A dedicated session stays open after statement_timeout, but is closed when the context ends.

@@ -5,6 +5,7 @@ package shares
 import (
 	"container/list"
 	"context"
+	"fmt"
 	"sync"
 	"time"
 )
@@ -15,6 +16,9 @@ func Fits(held, free int) bool { return free > 0 && held <= free }
 
 // Set hands out places by the rule of Fits, and otherwise in order of arrival. It is safe for concurrent use.
 type Set struct {
+	// MaxWaiting limits the callers of one kind that wait, unless it is 0. It must be set before the first use.
+	MaxWaiting int
+
 	mu      sync.Mutex // protects the fields below
 	free    int
 	held    map[string]int
@@ -43,6 +47,8 @@ func (s *Set) Acquire(ctx context.Context, kind string) error {
 	}
 	if s.waiting[kind] == nil {
 		s.waiting[kind] = list.New()
+	} else if s.waiting[kind].Len() == s.MaxWaiting {
+		return fmt.Errorf("%d callers are waiting", s.MaxWaiting)
 	}
 	w := &waiter{since: time.Now(), granted: make(chan struct{})}
 	place := s.waiting[kind].PushBack(w)

@@ -142,7 +142,7 @@ func kvPostgres(cfg *config.Config) pgdb.Config {
 	c := cfg.Postgres
 	c.PoolSize = cfg.KVPoolSize()
 	c.StatementTimeout = min(c.StatementTimeout, int(kvStatementTimeout.Milliseconds()))
-	c.ServerEnds = true
+	c.ServerEnds, c.ByTenant = true, true
 	c.AcquireTimeout, c.MaxWaiting = kvAcquireTimeout, kvWaiting
 	return c
 }

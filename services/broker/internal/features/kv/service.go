@@ -89,7 +89,7 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessa
 	if d.Ops == 0 {
 		return Outcome{Results: json.RawMessage(noResults)}, nil
 	}
-	if d.Writes > 0 && s.shed.on() {
+	if d.Writes > 0 && s.shed.on() && *s.shed.tenant.Load() == tenant {
 		charge.Refund()
 		s.gate.KVPoolRejected(d.Reads > 0, true)
 		return Outcome{}, paused()
@@ -97,7 +97,7 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessa
 	began := time.Now()
 	// A client that disconnects does not cancel the call, because that would close the connection.
 	results, err := s.call(context.WithoutCancel(ctx), tenant, ops, &in)
-	response, err := s.settle(d, results, err)
+	response, err := s.settle(tenant, d, results, err)
 	if err != nil || response.Lost != nil {
 		s.refund(charge, err)
 	}
@@ -129,8 +129,8 @@ func (s *Service) refund(c *limits.Charge, err error) {
 }
 
 // settle converts the store's response to an Outcome or an API error.
-func (s *Service) settle(d Demand, results json.RawMessage, err error) (Outcome, error) {
-	s.pool(d, err)
+func (s *Service) settle(tenant uuid.UUID, d Demand, results json.RawMessage, err error) (Outcome, error) {
+	s.pool(tenant, d, err)
 	var lost *store.KVPreconditionError
 	switch {
 	case errors.As(err, &lost):
@@ -167,7 +167,7 @@ func (s *Service) console(tenant uuid.UUID, read func() (json.RawMessage, error)
 		return nil, err
 	}
 	out, err := read()
-	s.pool(d, err)
+	s.pool(tenant, d, err)
 	switch {
 	case err != nil:
 		return nil, rejection(err)
@@ -184,11 +184,12 @@ const shedAfter = 5
 // lets writes resume even if no read arrives to show that the pool has recovered.
 const shedFor = time.Second
 
-// shed rejects writes while the pool is exhausted. It stops as soon as any call gets a connection,
+// shed rejects the writes of a tenant whose share of the pool is exhausted. It stops as soon as any call gets a connection,
 // or after shedFor. If the next write finds the pool exhausted again, it resumes immediately.
 type shed struct {
-	rejected atomic.Int64 // consecutive calls that found the pool exhausted
-	last     atomic.Int64 // time of the last such call, in Unix nanoseconds
+	rejected atomic.Int64              // consecutive calls that found the pool exhausted
+	last     atomic.Int64              // time of the last such call, in Unix nanoseconds
+	tenant   atomic.Pointer[uuid.UUID] // of that call
 }
 
 func (s *shed) on() bool {
@@ -196,7 +197,8 @@ func (s *shed) on() bool {
 }
 
 // noConnection records a call that found the pool exhausted.
-func (s *shed) noConnection() {
+func (s *shed) noConnection(tenant uuid.UUID) {
+	s.tenant.Store(&tenant)
 	s.last.Store(time.Now().UnixNano())
 	s.rejected.Add(1)
 }
@@ -209,10 +211,10 @@ func (s *shed) connected() {
 }
 
 // pool records whether a call got a connection.
-func (s *Service) pool(d Demand, err error) {
+func (s *Service) pool(tenant uuid.UUID, d Demand, err error) {
 	switch {
 	case errors.Is(err, pgdb.ErrExhausted):
-		s.shed.noConnection()
+		s.shed.noConnection(tenant)
 		s.gate.KVPoolRejected(d.Reads > 0, d.Writes > 0)
 	case !errors.Is(err, pgdb.ErrPool):
 		s.shed.connected()

@@ -118,6 +118,10 @@ func TestWritesArePausedWhileThePoolIsExhausted(t *testing.T) {
 		require.Equal(t, paused, apply(t, s, aPut))
 		require.Equal(t, paused, apply(t, s, aDelete))
 		require.Equal(t, paused, apply(t, s, aGet+","+aDelete), "a call with a write is one")
+		f.err = fmt.Errorf("apply: %w", pgdb.ErrPool) // neither ends nor restarts the pause
+		_, err := s.Apply(t.Context(), uuid.New(), json.RawMessage("["+aPut+"]"))
+		require.ErrorIs(t, err, pgdb.ErrPool, "another tenant's write reaches the store")
+		f.err = errExhausted
 		require.Equal(t, exhausted, apply(t, s, aGet))
 
 		f.err = nil
