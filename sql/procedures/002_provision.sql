@@ -180,6 +180,21 @@ BEGIN
 END
 $$;
 
+-- Is log_provision_v1 for a pop, which must not wait in its slot. Returns FALSE if another transaction is creating the
+-- same queue or partition and does not end at once.
+CREATE OR REPLACE FUNCTION queen.log_try_provision_v1(p_tenant UUID, p_queue TEXT, p_partition TEXT)
+RETURNS BOOLEAN
+LANGUAGE plpgsql
+SET lock_timeout = '5ms'
+AS $$
+BEGIN
+    PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], ARRAY[p_partition]);
+    RETURN TRUE;
+EXCEPTION WHEN lock_not_available THEN
+    RETURN FALSE;
+END
+$$;
+
 -- Returns the ids that log_create_partitions_v2 has returned, and raises an error if one is missing.
 CREATE OR REPLACE FUNCTION queen.log_require_resolved_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_pids UUID[])
 RETURNS UUID[]

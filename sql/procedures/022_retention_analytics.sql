@@ -24,11 +24,13 @@ $$;
 CREATE OR REPLACE FUNCTION queen.get_retention_timeseries_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
 AS $$
 DECLARE
     v_tenant  UUID := COALESCE(NULLIF(p_filters ->> '_tenant', ''), '00000000-0000-0000-0000-000000000001')::UUID;
     v_queue   TEXT := NULLIF(p_filters ->> 'queue', '');
     v_by      TEXT := NULLIF(p_filters ->> 'groupBy', '');
+    v_queues  UUID[] := queen.queue_ids_v1(v_tenant, v_queue);
     v_window  RECORD;
     v_series  JSONB;
     v_totals  JSONB;
@@ -47,6 +49,7 @@ BEGIN
         LEFT JOIN queen.queues AS q ON q.id = COALESCE(h.queue_id, p.queue_id)
         WHERE h.executed_at >= v_window.r_from AND h.executed_at <= v_window.r_to
           AND h.retention_type NOT LIKE '\_\_%\_\_'
+          AND (v_queue IS NULL OR h.queue_id IS NULL OR h.queue_id = ANY (v_queues))
           AND COALESCE(q.tenant_id, h.tenant_id, '00000000-0000-0000-0000-000000000001') = v_tenant
           AND (v_queue IS NULL OR q.name = v_queue) AND COALESCE(q.name, '') ~ queen.listed_queues_v1()
         GROUP BY 1, 2

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -26,8 +27,9 @@ var ErrNoTenant = errors.New("no tenant or scope given")
 // Caller makes database calls. It is safe for concurrent use.
 type Caller struct {
 	db        *pgdb.DB
+	tenant    uuid.UUID // the first, if any
 	noTenant  bool
-	yields    bool
+	yields    time.Duration
 	queues    string      // as in Scope
 	unchanged func() bool // nil unless the call is confirmed
 }
@@ -35,7 +37,7 @@ type Caller struct {
 // For returns a Caller for some tenants. Its calls fail with ErrNoTenant if one is uuid.Nil, so a
 // forgotten argument cannot read or write anything.
 func For(db *pgdb.DB, tenants ...uuid.UUID) Caller {
-	return Caller{db: db, noTenant: slices.Contains(tenants, uuid.Nil)}
+	return Caller{db: db, tenant: cmp.Or(tenants...), noTenant: slices.Contains(tenants, uuid.Nil)}
 }
 
 // ForEach is For with rows that each name a tenant.
@@ -66,7 +68,7 @@ func SomeQueues(tenant uuid.UUID, pattern string) Scope { return Scope{tenant, p
 
 // Within is For with a procedure that calls queen.listed_queues_v1. Calls also fail with ErrNoTenant if s has no choice of queues.
 func Within(db *pgdb.DB, s Scope) Caller {
-	return Caller{db: db, noTenant: s.Tenant == uuid.Nil || !s.chosen, queues: s.queues}
+	return Caller{db: db, tenant: s.Tenant, noTenant: s.Tenant == uuid.Nil || !s.chosen, queues: s.queues}
 }
 
 // Confirmed returns the Caller for a client's write that may change nothing, such as a repeated one. PostgreSQL would not
@@ -84,7 +86,7 @@ func (c Caller) ConfirmedIf(unchanged func() bool) Caller {
 
 // Row runs a query that returns exactly one row, and scans it into dest.
 func (c Caller) Row(ctx context.Context, name, query string, args []any, dest ...any) error {
-	if c.yields {
+	if c.yields > 0 {
 		return c.rowYielding(ctx, name, query, args, dest...)
 	}
 	return c.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
@@ -125,9 +127,9 @@ func (c Caller) Do(ctx context.Context, name string, call func(context.Context, 
 		call = withQueues(c.queues, call)
 	}
 	if c.unchanged == nil {
-		return c.db.Do(ctx, name, call)
+		return c.db.DoFor(ctx, c.tenant, name, call)
 	}
-	return c.db.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
+	return c.db.DoFor(ctx, c.tenant, name, func(ctx context.Context, conn *pgx.Conn) error {
 		err := call(ctx, conn)
 		if err == nil && c.unchanged() || showsRows(err) {
 			// Another connection could lead to another server.

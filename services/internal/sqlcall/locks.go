@@ -31,8 +31,11 @@ const (
 // Yielding returns a Caller whose Row holds no connection, no other lock and no slot of Holding while another
 // transaction keeps a lock for long. An attempt that has to wait is rolled back, and repeated after a pause. The
 // call fails with ErrLocked after yieldTimeout.
-func (c Caller) Yielding() Caller {
-	c.yields = true
+func (c Caller) Yielding() Caller { return c.YieldingFor(yieldTimeout) }
+
+// YieldingFor is Yielding with another timeout. Unless that is positive, the Caller does not yield.
+func (c Caller) YieldingFor(timeout time.Duration) Caller {
+	c.yields = timeout
 	return c
 }
 
@@ -41,7 +44,7 @@ func (c Caller) rowYielding(ctx context.Context, name, query string, args []any,
 	try := func(wait time.Duration) error { return c.RowWaiting(ctx, wait, name, query, args, dest...) }
 	err := try(firstWait)
 	for attempt, waited := 0, firstWait; errors.Is(err, ErrLocked); attempt++ {
-		deadline := began.Add(min(yieldTimeout, time.Duration(c.db.Config().StatementTimeout)*time.Millisecond))
+		deadline := began.Add(min(c.yields, time.Duration(c.db.Config().StatementTimeout)*time.Millisecond))
 		// Those that the attempt held up get twice its time.
 		if !yield(ctx, max(2*waited, lifecycle.Backoff(attempt, firstWait, 2*LongWait)), deadline) {
 			break
@@ -86,7 +89,7 @@ func yield(ctx context.Context, pause time.Duration, deadline time.Time) bool {
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	s, _ := ctx.Value(slotKey{}).(*slot)
-	if s == nil {
+	if s == nil || ctx.Err() != nil {
 		return lifecycle.Sleep(ctx, pause)
 	}
 	if s.leave(); lifecycle.Sleep(ctx, pause) {

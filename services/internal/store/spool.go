@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -26,8 +27,11 @@ func bundleArguments(segs []PushSegment, wait LockWait, known bool) []any {
 
 // scanBundle runs a call that takes the arguments of log_push_multi_v2 and then more. It repeats the
 // call without partition ids if one of them is stale.
+//
+// The procedure applies wait once it has found its partitions, which only services lock. Before that the call
+// yields, because an application's transaction may be creating the queue.
 func (s *Store) scanBundle(ctx context.Context, name, call string, segs []PushSegment, wait LockWait, more []any, dest ...any) error {
-	caller := sqlcall.ForEach(s.db, segs, func(g *PushSegment) uuid.UUID { return g.Tenant })
+	caller := sqlcall.ForEach(s.db, segs, func(g *PushSegment) uuid.UUID { return g.Tenant }).YieldingFor(time.Duration(wait))
 	err := caller.Row(ctx, name, call, append(bundleArguments(segs, wait, true), more...), dest...)
 	if vanished(err) && anyKnown(segs) {
 		err = caller.Row(ctx, name, call, append(bundleArguments(segs, wait, false), more...), dest...)

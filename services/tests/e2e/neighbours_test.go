@@ -19,36 +19,33 @@ import (
 func TestStuckCallersLeaveRoomForOthers(t *testing.T) {
 	const (
 		callers = 30
-		tenant  = `'00000000-0000-0000-0000-000000000001'`
 		key     = `{"op":"put","ns":"n","key":"held","value":1,"ttlSeconds":600}`
 		timer   = `{"op":"schedule","queue":"stuck","timerKey":"held","txn":"t","delayMs":3600000,"payload":"e30="}`
 		delayed = `{"items":[{"queue":"%s","payload":1,"delayMs":3600000}]}`
 		group   = "/api/v1/consumer-groups/g/queues/stuck"
 		id      = "0190a000-0000-7000-8000-000000000000"
 	)
+	tenant := "'" + harness.Tenant() + "'"
 	reindex := func(table string) string { return "REINDEX TABLE " + table }
 	create := func(queue string) string {
 		return `INSERT INTO queen.queues (tenant_id, name) VALUES (` + tenant + `, '` + queue + `')`
 	}
 	b := harness.StartOne(t, "DB_POOL_SIZE=20", "QUEEN_KV_WRITE_RATE=0", "QUEEN_KV_CELL_RATE=0")
-	if name, _ := b.Identity("/api/v1/push"); name != "" {
-		t.Skip("the locks are those of the default tenant")
-	}
 	b.PushTogether(t, "stuck", "p", 2)
-	b.Pop(t, "stuck", "consumerGroup=g&subscriptionMode=all&leaseSeconds=3600")
+	partition := b.Pop(t, "stuck", "consumerGroup=g&subscriptionMode=all&leaseSeconds=3600").Messages[0].PartitionID
 	for i, c := range []struct{ name, lock, method, path, body string }{
 		{"delayed pushes", reindex("queen.log_staged_delayed"), "POST", "/api/v1/push", fmt.Sprintf(delayed, "stuck")},
 		{"waits", reindex("queen.log_staged"), "POST", group + "/wait", `{"timeout":0}`},
-		{"stream state", reindex("queen_streams.queries"), "POST", "/streams/v1/state/get", `{"query_id":"` + id + `","partition_id":"` + id + `"}`},
+		{"stream state", reindex("queen_streams.queries"), "POST", "/streams/v1/state/get", `{"query_id":"` + id + `","partition_id":"` + partition + `"}`},
 		{"traces", reindex("queen.message_trace_names"), "GET", "/api/v1/traces/names", ""},
 		{"schedules", reindex("queen.log_schedules"), "GET", "/api/v1/schedules/stuck/k", ""},
+		{"ephemeral declarations", reindex("queen.ephemeral_queues"), "POST", "/api/v1/ephemeral/configure", `{"queue":"e","options":{}}`},
 		{"seeks", `SELECT FROM queen.log_consumers WHERE consumer_group = 'g' FOR UPDATE`, "POST", group + "/seek", `{"toEnd":true}`},
 		{"a key", `SELECT queen.kv_apply_v1('[` + key + `]', ` + tenant + `)`, "POST", "/api/v1/kv", `{"operations":[` + key + `,` + strings.Replace(key, "held", "i", 1) + `]}`},
 		{"a key in transactions", `SELECT queen.kv_apply_v1('[` + key + `]', ` + tenant + `)`, "POST", "/api/v1/transaction", `{"operations":[],"kv":[` + key + `]}`},
 		{"a timer", `SELECT queen.log_timers_apply_v1('[` + timer + `]', ` + tenant + `, '')`, "POST", "/api/v1/timers", `{"operations":[` + timer + `]}`},
 		{"configuring a new queue", create("new-1"), "POST", "/api/v1/configure", `{"queue":"new-1"}`},
 		{"delayed pushes to a new queue", create("new-2"), "POST", "/api/v1/push", fmt.Sprintf(delayed, "new-2")},
-		{"pops of a new queue", create("new-3"), "GET", harness.PopPath("new-3", "consumerGroup=g"), ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			tx, err := b.DB.Pool.Begin(t.Context())
@@ -82,6 +79,71 @@ func TestStuckCallersLeaveRoomForOthers(t *testing.T) {
 			require.Equal(t, http.StatusOK, b.Get(t, "/health").Status)
 			require.Less(t, waitingStatements(t, b), 16)
 		})
+	}
+}
+
+// TestCallersOfAnUncommittedQueueWaitWithoutASlot has more pushes and pops than the broker has connections.
+func TestCallersOfAnUncommittedQueueWaitWithoutASlot(t *testing.T) {
+	const callers = 24
+	b := harness.StartOne(t, "DB_POOL_SIZE=20", "QUEEN_PUSH_DEADLINE_MS=60000")
+	tx, err := b.DB.Pool.Begin(t.Context())
+	require.NoError(t, err)
+	var stuck sync.WaitGroup
+	defer stuck.Wait()
+	defer func() { _ = tx.Rollback(context.WithoutCancel(t.Context())) }()
+	_, err = tx.Exec(t.Context(), `INSERT INTO queen.queues (tenant_id, name) VALUES ($1, 'new')`, harness.Tenant())
+	require.NoError(t, err)
+	var rejected atomic.Int32
+	for i := range callers {
+		stuck.Go(func() {
+			_, _ = b.ForLoad().Call(t.Context(), "POST", "/api/v1/push", fmt.Appendf(nil, `{"items":[{"queue":"new","partition":"%d","payload":1}]}`, i))
+		})
+		stuck.Go(func() {
+			path := []string{"?consumerGroup=g", "?consumerGroup=c&conflation=true", "/partition/p?consumerGroup=n&subscriptionMode=new"}[i%3]
+			if r, err := b.ForLoad().Call(t.Context(), "GET", "/api/v1/pop/queue/new"+path, nil); err == nil && r.Status == http.StatusTooManyRequests {
+				rejected.Add(1)
+			}
+		})
+	}
+	harness.Eventually(t, time.Minute, "the pops give up", func() bool {
+		require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid)
+			WHERE datname = current_database() AND waitstart < now() - interval '3 s'`))
+		return rejected.Load() == callers
+	})
+	b.PushTogether(t, "free", "p", 1)
+	b.AckOK(t, "", b.Pop(t, "free", "").Acks("completed")...)
+
+	require.NoError(t, tx.Commit(t.Context()))
+	stuck.Wait()
+	require.Equal(t, callers, harness.Value[int](t, b.DB, `SELECT sum(p.last_offset + 1)::int FROM queen.log_partitions AS p
+		JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = 'new'`))
+}
+
+// TestATenantLeavesConnectionsForTheKeysOfOthers slows the writes of one tenant, which then has more calls than the pool has connections.
+func TestATenantLeavesConnectionsForTheKeysOfOthers(t *testing.T) {
+	const busy, other = "0190a000-0000-7000-8000-000000000001", "0190a000-0000-7000-8000-000000000002"
+	b := harness.StartOne(t, append(harness.TenancyByClaim(), "QUEEN_KV_REQUIRE_GRANT=false", "QUEEN_KV_POOL_SIZE=4")...)
+	_, err := b.DB.Pool.Exec(t.Context(), `CREATE FUNCTION public.slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(4); RETURN NEW; END';
+		CREATE TRIGGER slow BEFORE INSERT ON queen.kv FOR EACH ROW WHEN (NEW.tenant_id = '`+busy+`') EXECUTE FUNCTION public.slow()`)
+	require.NoError(t, err)
+	const value = `{"value":1,"ttlSeconds":600}`
+	var callers sync.WaitGroup
+	var done, exhausted atomic.Bool
+	defer callers.Wait()
+	defer done.Store(true)
+	for i := range 24 {
+		callers.Go(func() {
+			for ; !done.Load(); time.Sleep(10 * time.Millisecond) {
+				r, err := b.WithToken(busy).ForLoad().Call(t.Context(), "PUT", fmt.Sprint("/api/v1/kv/n/", i), []byte(value))
+				if err == nil && r.Status == http.StatusServiceUnavailable {
+					exhausted.Store(true)
+				}
+			}
+		})
+	}
+	harness.Eventually(t, time.Minute, "the busy tenant is rejected", exhausted.Load)
+	for range 5 {
+		require.Equal(t, http.StatusOK, b.WithToken(other).Put(t, "/api/v1/kv/n/k", value).Status)
 	}
 }
 

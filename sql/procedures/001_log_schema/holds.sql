@@ -102,6 +102,7 @@ $$;
 CREATE OR REPLACE FUNCTION queen.log_refresh_flags_v1(p_queue_id UUID)
 RETURNS VOID
 LANGUAGE plpgsql VOLATILE
+SET enable_seqscan = off
 AS $$
 BEGIN
     PERFORM FROM queen.queues AS q WHERE q.id = p_queue_id AND (q.has_pauses OR q.has_limits) FOR NO KEY UPDATE SKIP LOCKED;

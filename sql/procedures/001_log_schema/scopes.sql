@@ -16,7 +16,7 @@ END
 $$;
 
 -- Returns the partitions of some queues that have dead letters. p_partition filters unless it is NULL. The result is
--- NULL if there are too many partitions to ask about each.
+-- NULL if there are many such partitions, or if reading the dead letters is cheaper than asking about each partition.
 CREATE OR REPLACE FUNCTION queen.log_dlq_partitions_v1(p_queues UUID[], p_partition TEXT DEFAULT NULL)
 RETURNS UUID[]
 LANGUAGE plpgsql STABLE
@@ -26,11 +26,25 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    c_most CONSTANT INTEGER := 1000;
-    v_pids UUID[] := ARRAY(
-        SELECT p.id FROM queen.log_partitions AS p WHERE p.queue_id = ANY (p_queues) AND (p_partition IS NULL OR p.name = p_partition) LIMIT c_most + 1);
+    c_most   CONSTANT INTEGER := 1000;
+    c_newest CONSTANT INTEGER := 128;
+    v_most   BIGINT := c_most;
+    v_pids   UUID[];
 BEGIN
-    RETURN CASE WHEN cardinality(v_pids) <= c_most THEN ARRAY(
-        SELECT u.id FROM unnest(v_pids) AS u (id) WHERE (SELECT TRUE FROM queen.log_dlq AS d WHERE d.partition_id = u.id LIMIT 1)) END;
+    FOR pass IN 1 .. 2 LOOP
+        v_pids := ARRAY(
+            SELECT p.id FROM queen.log_partitions AS p WHERE p.queue_id = ANY (p_queues) AND (p_partition IS NULL OR p.name = p_partition) LIMIT v_most + 1);
+        IF cardinality(v_pids) <= v_most THEN
+            v_pids := ARRAY(
+                SELECT u.id FROM unnest(v_pids) AS u (id) WHERE (SELECT TRUE FROM queen.log_dlq AS d WHERE d.partition_id = u.id LIMIT 1) LIMIT c_most + 1);
+            RETURN CASE WHEN cardinality(v_pids) <= c_most THEN v_pids END;
+        END IF;
+        -- If nearly all of the newest dead letters belong to other queues, a scan by time could read the whole table.
+        v_most := (SELECT c.reltuples FROM pg_catalog.pg_class AS c WHERE c.oid = 'queen.log_dlq'::regclass);
+        EXIT WHEN v_most <= c_most OR EXISTS (
+            SELECT FROM (SELECT d.partition_id FROM queen.log_dlq AS d ORDER BY d.failed_at DESC LIMIT c_newest) AS n
+            WHERE (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = n.partition_id) = ANY (p_queues) OFFSET c_newest / 8);
+    END LOOP;
+    RETURN NULL;
 END
 $$;

@@ -103,6 +103,7 @@ $$;
 CREATE OR REPLACE FUNCTION queen.log_paused_or_limited_v1(p_queue_id UUID, p_group TEXT)
 RETURNS BOOLEAN
 LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
 AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM queen.log_limits AS l WHERE l.queue_id = p_queue_id AND l.consumer_group = p_group)

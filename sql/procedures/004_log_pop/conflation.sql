@@ -75,7 +75,7 @@ BEGIN
         FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
         IF r_any IS NULL AND p_store THEN
             IF v_queue IS NULL AND p_asked AND NOT p_waited THEN
-                PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], '{}');
+                PERFORM queen.log_try_provision_v1(p_tenant, p_queue, NULL);
                 v_queue := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
             END IF;
             PERFORM queen.log_store_conflation_v1(p_tenant, v_queue, p_group, p_asked);

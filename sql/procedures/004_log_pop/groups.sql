@@ -156,6 +156,7 @@ CREATE OR REPLACE FUNCTION queen.log_subscribe_v1(
     p_tenant UUID, p_queue_id UUID, p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT, p_tail BOOLEAN, p_asked BOOLEAN DEFAULT FALSE)
 RETURNS BOOLEAN
 LANGUAGE plpgsql VOLATILE
+SET enable_seqscan = off
 AS $$
 DECLARE
     c_max_at_once CONSTANT INTEGER := 10000;

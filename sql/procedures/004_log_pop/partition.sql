@@ -26,7 +26,7 @@ $$;
 
 -- Returns the id of the partition, or NULL, and where a group without a cursor starts in it. Such a pop registers no
 -- subscription, so if the group asks for new messages (r_new), only a cursor can record since when it waits. A missing
--- partition is then created, and the caller must keep the cleanup from removing it.
+-- partition is then created, and the caller must keep the cleanup from removing it. r_new is NULL if another transaction prevents the creation.
 CREATE OR REPLACE FUNCTION queen.log_pop_partition_v1(
     p_tenant UUID, p_queue TEXT, p_partition TEXT, p_group TEXT, p_waited BOOLEAN, INOUT p_sub_mode TEXT, INOUT p_sub_from TEXT,
     OUT r_pid UUID, OUT r_new BOOLEAN)
@@ -34,12 +34,15 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
     r_pid := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
-    r_new := p_group <> '__QUEUE_MODE__' AND (p_sub_from = 'now' OR COALESCE(p_sub_from, '') = '' AND p_sub_mode IN ('new', 'new-only'));
+    r_new := (p_group <> '__QUEUE_MODE__' AND (p_sub_from = 'now' OR COALESCE(p_sub_from, '') = '' AND p_sub_mode IN ('new', 'new-only'))) IS TRUE;
     IF r_new AND r_pid IS NULL AND NOT p_waited THEN
         PERFORM FROM queen.queues AS q CROSS JOIN LATERAL queen.log_subscription_record_v1(q.id, p_group)
         WHERE q.tenant_id = p_tenant AND q.name = p_queue;
         IF NOT FOUND THEN
-            PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], ARRAY[p_partition]);
+            IF NOT queen.log_try_provision_v1(p_tenant, p_queue, p_partition) THEN
+                r_new := NULL;
+                RETURN;
+            END IF;
             r_pid := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
             -- A push may have been faster, and its messages are new too.
             p_sub_mode := 'all';

@@ -18,7 +18,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT p.last_offset - GREATEST(COALESCE(c.committed, -1), p.log_start - 1), CASE WHEN c.worker_id IS NOT NULL THEN c.lease_expires_at END
     FROM queen.log_partitions AS p
-    LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+    LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
     WHERE p.queue_id = p_queue_id AND queen.log_written_since_v1(p.last_write_at, p.written_at, p_since - interval '2 minutes')
       AND p.last_offset > COALESCE(c.committed, -1)
       AND CASE WHEN c.limited_until > p_now AND c.limited_until <= (SELECT queen.log_limit_horizon_v1(p_queue_id, p_group, p_now)) THEN FALSE
@@ -29,6 +29,7 @@ CREATE OR REPLACE FUNCTION queen.log_has_pending_v1(
     p_queue TEXT, p_group TEXT, p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
 RETURNS BOOLEAN
 LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
@@ -49,6 +50,7 @@ CREATE OR REPLACE FUNCTION queen.log_pop_estimate_v1(
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
 RETURNS BIGINT
 LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
@@ -121,6 +123,7 @@ CREATE OR REPLACE FUNCTION queen.log_discover_has_pending_v1(
     p_namespace TEXT, p_task TEXT, p_group TEXT, p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
 RETURNS BOOLEAN
 LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE

@@ -65,7 +65,7 @@ $$;
 -- log_claim_found_v1 and those of these that are TRUE:
 --   conflation      the group conflates on all of the queues
 --   someConflation  it conflates on at least one
---   unregistered    see log_pop_queue_v1 and log_pop_labels_v1
+--   unregistered    see log_pop_partition_v1, log_pop_queue_v1 and log_pop_labels_v1
 --   seeding         pages of its cursors are pending
 --
 -- work_mem is large enough for the largest response, which would otherwise need a temporary file that a full disk rejects.
@@ -108,7 +108,7 @@ BEGIN
         PERFORM queen.require_active_tenant_v1(p_tenant);
     END IF;
     IF p_partition IS NOT NULL THEN
-        SELECT x.p_sub_mode, x.p_sub_from, ARRAY[x.r_pid], x.r_new INTO p_sub_mode, p_sub_from, v_pids, v_new
+        SELECT x.p_sub_mode, x.p_sub_from, ARRAY[x.r_pid], x.r_new, x.r_new IS NULL INTO p_sub_mode, p_sub_from, v_pids, v_new, v_unregistered
         FROM queen.log_pop_partition_v1(p_tenant, p_queue, p_partition, p_group, p_waited, p_sub_mode, p_sub_from) AS x;
     ELSIF p_queue IS NOT NULL THEN
         SELECT * INTO v_queues, v_unregistered FROM queen.log_pop_queue_v1(p_tenant, p_queue, p_group, p_sub_mode, p_sub_from, p_asked, p_waited);

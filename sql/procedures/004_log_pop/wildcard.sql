@@ -21,6 +21,7 @@ CREATE OR REPLACE FUNCTION queen.log_pop_empty_scan_v1(
     p_queue_ids UUID[], p_group TEXT, p_since TIMESTAMPTZ, p_now TIMESTAMPTZ, p_create BOOLEAN)
 RETURNS VOID
 LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_custom_plan
 SET jit = off
 AS $$
 DECLARE
@@ -106,19 +107,23 @@ BEGIN
     CROSS JOIN LATERAL queen.log_search_scope_v3(u.id, q.has_pauses OR q.has_limits, p_group, p_now) AS s;
 
     r_seeding := array_remove(v_seeding, NULL) <> '{}';
-    r_pids := ARRAY(
+    -- EXECUTE plans for these very queues (invariant own-cost). plan_cache_mode would also apply to each nested call.
+    EXECUTE $q$ SELECT ARRAY(
         SELECT p.id
         FROM queen.log_partitions AS p
-        LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-        WHERE p.queue_id = ANY (r_open)
-          AND queen.log_written_since_v1(p.last_write_at, p.written_at, r_since - interval '2 minutes')
+        LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = $1
+        WHERE p.queue_id = ANY ($2)
+          AND queen.log_written_since_v1(p.last_write_at, p.written_at, $3)
           AND COALESCE(p.last_offset > c.committed, queen.log_worth_contact_v1(
-                  p.id, p.log_start, p.last_offset, p.last_write_at, v_seeding[array_position(p_queue_ids, p.queue_id)]))
-          AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < p_now)
-          AND CASE WHEN c.limited_until > p_now AND c.limited_until <= v_horizons[array_position(r_open, p.queue_id)] THEN FALSE
-                   ELSE (queen.log_held_until_v2(p.queue_id, v_pauses_or_limits, p_group, p.name, c) > p_now) IS NOT TRUE END
-        ORDER BY CASE WHEN v_ranked THEN (SELECT q.priority FROM queen.queues AS q WHERE q.id = p.queue_id) END DESC, random()
-        LIMIT CASE WHEN v_fair.id IS NULL THEN p_size ELSE 16384 END);
+                  p.id, p.log_start, p.last_offset, p.last_write_at, $4[array_position($5, p.queue_id)]))
+          AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < $6)
+          AND CASE WHEN c.limited_until > $6 AND c.limited_until <= $7[array_position($2, p.queue_id)] THEN FALSE
+                   ELSE (queen.log_held_until_v2(p.queue_id, $8, $1, p.name, c) > $6) IS NOT TRUE END
+        ORDER BY CASE WHEN $9 THEN (SELECT q.priority FROM queen.queues AS q WHERE q.id = p.queue_id) END DESC, random()
+        LIMIT $10) $q$
+    INTO r_pids
+    USING p_group, r_open, r_since - interval '2 minutes', v_seeding, p_queue_ids, p_now, v_horizons, v_pauses_or_limits, v_ranked,
+          CASE WHEN v_fair.id IS NULL THEN p_size ELSE 16384 END;
     IF v_fair.id IS NOT NULL THEN
         r_pids := queen.log_in_turns_v1(v_fair, r_pids, p_size);
     END IF;
@@ -126,7 +131,7 @@ END
 $$;
 
 -- Returns the queue of a wildcard pop, or NULL if there is nothing to search, after creating it and registering the
--- group if necessary. r_unregistered means that another transaction prevented the registration, or that the queue
+-- group if necessary. r_unregistered means that another transaction prevented one of those, or that the queue
 -- was deleted while the pop waited. The mode 'registered' creates neither.
 CREATE OR REPLACE FUNCTION queen.log_pop_queue_v1(
     p_tenant UUID, p_queue TEXT, p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT, p_asked BOOLEAN, p_waited BOOLEAN,
@@ -140,7 +145,10 @@ BEGIN
         r_unregistered := TRUE;
         RETURN;
     ELSIF v_queue IS NULL AND p_queue <> '' AND p_sub_mode IS DISTINCT FROM 'registered' THEN
-        PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], '{}');
+        IF NOT queen.log_try_provision_v1(p_tenant, p_queue, NULL) THEN
+            r_unregistered := TRUE;
+            RETURN;
+        END IF;
         v_queue := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
     END IF;
     IF NOT queen.log_group_known_v1(p_tenant, v_queue, p_group) THEN

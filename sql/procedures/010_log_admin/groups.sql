@@ -207,15 +207,17 @@ BEGIN
         RETURN;
     END IF;
     v_queue := queen.log_group_hold_v1(p_group, p_queue, p_tenant);
-    SELECT array_agg(l.id ORDER BY l.id), array_agg(l.last_offset ORDER BY l.id), array_agg(l.log_start ORDER BY l.id), count(*)
-    INTO v_pids, v_lasts, v_starts, v_n
-    FROM (
-        SELECT p.id, p.last_offset, p.log_start FROM queen.log_partitions AS p
-        WHERE p.queue_id = v_queue AND p.id > p_after
-        ORDER BY p.id
-        LIMIT p_limit
-        FOR KEY SHARE
-    ) AS l;
+    -- EXECUTE plans for this very queue, as in log_pop_sample_v1.
+    EXECUTE $q$
+        SELECT array_agg(l.id ORDER BY l.id), array_agg(l.last_offset ORDER BY l.id), array_agg(l.log_start ORDER BY l.id), count(*)
+        FROM (
+            SELECT p.id, p.last_offset, p.log_start FROM queen.log_partitions AS p
+            WHERE p.queue_id = $1 AND p.id > $2
+            ORDER BY p.id
+            LIMIT $3
+            FOR KEY SHARE
+        ) AS l $q$
+    INTO v_pids, v_lasts, v_starts, v_n USING v_queue, p_after, p_limit;
     PERFORM queen.log_seek_set_v1(v_pids, v_lasts, v_starts, p_group, v_to_end, p_timestamp);
     IF v_n > 0 THEN
         PERFORM queen.log_seek_subscribe_v1(p_tenant, v_queue, p_group, v_to_end, p_timestamp);
@@ -297,6 +299,7 @@ CREATE OR REPLACE FUNCTION queen.log_delete_group_step_v1(
     OUT r_answer      JSONB
 )
 LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_custom_plan
 SET jit = off
 AS $$
 DECLARE

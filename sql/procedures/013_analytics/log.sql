@@ -25,6 +25,12 @@ DECLARE
     v_to        TIMESTAMPTZ := COALESCE(NULLIF(p_filters ->> 'to', '')::TIMESTAMPTZ, now());
     v_interval  TEXT := CASE WHEN p_filters ->> 'interval' IN ('minute', 'day') THEN p_filters ->> 'interval' ELSE 'hour' END;
     v_points    JSONB;
+    v_queues    UUID[] := ARRAY(
+        SELECT q.id FROM queen.queues AS q
+        WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
+          AND (v_queue IS NULL OR q.name = v_queue)
+          AND (v_namespace IS NULL OR q.namespace = v_namespace)
+          AND (v_task IS NULL OR q.task = v_task));
 BEGIN
     SELECT COALESCE(jsonb_agg(jsonb_build_object('timestamp', queen.iso_ms_v1(b.at AT TIME ZONE 'UTC'), 'messages', COALESCE(m.n, 0))
                ORDER BY b.at), '[]')
@@ -33,14 +39,9 @@ BEGIN
         ('1 ' || v_interval)::INTERVAL) AS b (at)
     LEFT JOIN (
         SELECT date_trunc(v_interval, g.created_at AT TIME ZONE 'UTC') AS at, sum(g.end_offset - g.base_offset + 1) AS n
-        FROM queen.queues AS q
-        JOIN queen.log_partitions AS p ON p.queue_id = q.id
+        FROM queen.log_partitions AS p
         JOIN queen.log_segments AS g ON g.partition_id = p.id
-        WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
-          AND (v_queue IS NULL OR q.name = v_queue)
-          AND (v_namespace IS NULL OR q.namespace = v_namespace)
-          AND (v_task IS NULL OR q.task = v_task)
-          AND p.last_write_at >= v_from - queen.log_write_lag_v1()
+        WHERE p.queue_id = ANY (v_queues) AND p.last_write_at >= v_from - queen.log_write_lag_v1()
           AND g.created_at >= v_from AND g.created_at <= v_to
         GROUP BY 1
     ) AS m ON m.at = b.at;

@@ -254,8 +254,13 @@ CREATE OR REPLACE FUNCTION queen.log_browse_dead_v1(
     p_most      BIGINT
 )
 RETURNS TABLE (r_pid UUID, r_base BIGINT, r_low BIGINT, r_high BIGINT, r_at TIMESTAMPTZ)
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
 AS $$
+DECLARE
+    v_pids UUID[] := queen.log_dlq_partitions_v1(p_queues, p_partition);
+BEGIN
+    RETURN QUERY
     SELECT d.partition_id, t.base_offset, d.off, d.off, t.created_at
     FROM (
         SELECT DISTINCT x.partition_id, x."offset" AS off
@@ -265,6 +270,7 @@ AS $$
             JOIN queen.log_partitions AS p ON p.id = l.partition_id
             WHERE l.failed_at >= p_since AND l."offset" >= 0
               AND p.queue_id = ANY (p_queues) AND (p_partition IS NULL OR p.name = p_partition)
+              AND (v_pids IS NULL OR l.partition_id = ANY (v_pids))
             ORDER BY l.failed_at DESC
             LIMIT p_most
         ) AS x
@@ -276,7 +282,8 @@ AS $$
         ORDER BY x.base_offset DESC
         LIMIT 1
     ) AS t
-    WHERE t.end_offset >= d.off AND t.created_at >= p_since AND t.created_at < p_until
+    WHERE t.end_offset >= d.off AND t.created_at >= p_since AND t.created_at < p_until;
+END
 $$;
 
 -- Returns the highest offset of a partition that was created before p_until and, in listing order,
@@ -355,9 +362,8 @@ BEGIN
     IF p_partition IS NULL AND c_most < (
         SELECT count(*)
         FROM (
-            SELECT FROM unnest(p_queues) AS q (id)
-            JOIN queen.log_partitions AS p ON p.queue_id = q.id
-            WHERE queen.log_written_since_v1(p.last_write_at, p.written_at, v_until)
+            SELECT FROM queen.log_partitions AS p
+            WHERE p.queue_id = ANY (p_queues) AND queen.log_written_since_v1(p.last_write_at, p.written_at, v_until)
             LIMIT c_most + 1
         ) AS x
     ) THEN
@@ -400,9 +406,8 @@ BEGIN
         v_need := (
             SELECT count(*)
             FROM (
-                SELECT FROM unnest(p_queues) AS q (id)
-                JOIN queen.log_partitions AS p ON p.queue_id = q.id
-                WHERE queen.log_written_since_v1(p.last_write_at, p.written_at, v_kth - INTERVAL '1 second')
+                SELECT FROM queen.log_partitions AS p
+                WHERE p.queue_id = ANY (p_queues) AND queen.log_written_since_v1(p.last_write_at, p.written_at, v_kth - INTERVAL '1 second')
                 LIMIT c_most + 1
             ) AS x);
         EXIT WHEN v_need > c_most AND v_kth >= v_oldest;

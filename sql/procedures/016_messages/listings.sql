@@ -267,14 +267,16 @@ LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_custom_plan
 SET jit = off
 AS $$
-BEGIN
-    RETURN EXISTS (
-        SELECT FROM queen.queues AS q
-        JOIN queen.log_partitions AS p ON p.queue_id = q.id
-        WHERE q.tenant_id = (p_filters ->> '_tenant')::UUID AND q.name ~ queen.listed_queues_v1() AND p.txns_start > p.log_start
+DECLARE
+    v_queues UUID[] := ARRAY(
+        SELECT q.id FROM queen.queues AS q
+        WHERE q.tenant_id = (p_filters ->> '_tenant')::UUID AND q.name ~ queen.listed_queues_v1()
           AND (p_filters ->> 'queue' IS NULL OR q.name = p_filters ->> 'queue')
           AND (p_filters ->> 'namespace' IS NULL OR q.namespace = p_filters ->> 'namespace')
-          AND (p_filters ->> 'task' IS NULL OR q.task = p_filters ->> 'task')
-          AND (p_filters ->> 'partition' IS NULL OR p.name = p_filters ->> 'partition'));
+          AND (p_filters ->> 'task' IS NULL OR q.task = p_filters ->> 'task'));
+BEGIN
+    RETURN EXISTS (
+        SELECT FROM queen.log_partitions AS p
+        WHERE p.queue_id = ANY (v_queues) AND p.txns_start > p.log_start AND (p_filters ->> 'partition' IS NULL OR p.name = p_filters ->> 'partition'));
 END
 $$;

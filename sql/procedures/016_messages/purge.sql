@@ -175,7 +175,8 @@ AS $$
     ) AS x
     UNION ALL
     SELECT greatest(cardinality(p_pids), 1), t.id FROM queen.message_traces AS t
-    WHERE p_what = 'traces' AND t.queue_id = p_queue AND (p_partition IS NULL OR t.partition_name = p_partition) AND t.created_at < p_cutoff
+    WHERE p_what = 'traces' AND t.queue_id = p_queue AND (p_partition IS NULL OR t.partition_name = p_partition)
+      AND (t.created_at < p_cutoff) IS TRUE -- keeps the planner off the index of all queues' times
       AND NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = t.partition_id)
 $$;
 

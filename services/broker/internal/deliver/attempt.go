@@ -108,12 +108,17 @@ func (p *popState) attempt(ctx context.Context, how mode) error {
 			return err
 		case time.Since(began) >= lockTimeout:
 			return p.outOfTime()
-		case !lifecycle.Sleep(ctx, lifecycle.Backoff(pauses, lockPauseMin, lockPauseMax)):
+		case !lifecycle.Sleep(ctx, lifecycle.Backoff(pauses, lockPauseMin, longestLockPause(time.Since(began)))):
 			return ctx.Err()
 		}
 		filed, pauses = 0, pauses+1
 		p.miss, p.searched, p.mustSearch = store.PopMiss{}, false, true
 	}
+}
+
+// longestLockPause exceeds lockPauseMax once a lock has lasted long, because an application then holds it.
+func longestLockPause(waited time.Duration) time.Duration {
+	return max(lockPauseMax, min(waited/4, (lockTimeout-waited)/2))
 }
 
 // claimOnce reserves memory, then a slot, then a connection, and claims. A request that the hot list
@@ -232,7 +237,7 @@ func (p *popState) search(ctx context.Context, args store.Pop) (r store.PopResul
 		args.Known = p.known(p.req.Partition)
 		args.SubFrom, args.SubFromAge = p.startsFrom()
 		r, err = p.Store.PopSpecific(ctx, p.req.Queue, p.req.Partition, args)
-		if p.firstAttempt.IsZero() {
+		if p.firstAttempt.IsZero() && (!r.Miss.Unregistered || !p.deadline.IsZero()) { // a pop with a time creates no partition
 			p.firstAttempt, p.firstEnded = r.Began, time.Now()
 		}
 	case Discover:

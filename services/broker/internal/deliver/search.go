@@ -63,8 +63,8 @@ func (p *popState) searchQueue(ctx context.Context) error {
 	if !p.locked() && (!empty || p.result == nil) {
 		g.confirmedAt.Store(new(time.Now()))
 	}
-	// An empty ring for a deleted queue would keep a new pop from creating it.
-	if !empty && (!p.waited || !p.miss.Unregistered) {
+	// An empty ring would keep a new pop from creating the queue and registering the group.
+	if !empty && !p.miss.Unregistered {
 		g.seed()
 	}
 	return nil

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
@@ -62,6 +64,80 @@ func TestCallsForASmallQueueReadNothingOfALargeNeighbour(t *testing.T) {
 	} {
 		require.Less(t, b.allRowsRead(call), int64(rows/10), call)
 	}
+}
+
+// buffersOf returns how many buffers the second run of a call uses, with the generic plans that a session may choose
+// after it has served a large queue. Its changes are undone.
+func (b *bench) buffersOf(call string) int64 {
+	b.t.Helper()
+	ctx, conn := b.t.Context(), b.Session()
+	defer func() { _ = conn.Close(ctx) }()
+	var plan []struct {
+		Plan struct {
+			Hit  int64 `json:"Shared Hit Blocks"`
+			Read int64 `json:"Shared Read Blocks"`
+		}
+	}
+	for range 2 {
+		_, err := conn.Exec(ctx, `BEGIN; SET LOCAL plan_cache_mode = force_generic_plan`)
+		require.NoError(b.t, err)
+		require.NoError(b.t, conn.QueryRow(ctx, `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) SELECT queen.`+call).Scan(&plan), call)
+		_, err = conn.Exec(ctx, `ROLLBACK`)
+		require.NoError(b.t, err)
+	}
+	return plan[0].Plan.Hit + plan[0].Plan.Read
+}
+
+func TestBuffersDoNotGrowWithANeighbourInTheSameTenant(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	pid, _ := b.withDeadLetter("q", "g")
+	b.Cursor(pid, "g", -1)
+	b.Exec(`INSERT INTO queen.queues (name, namespace) VALUES ('empty', 'label')`)
+	b.Exec(`SELECT queen.log_pop_labels_v1($1, 'label', '', 'g', 'all', '', FALSE)`, store.DefaultTenant())
+	tenant, nobody := fmt.Sprintf(`'%s'`, store.DefaultTenant()), fmt.Sprintf(`'%s'`, uuid.Nil)
+	filter := fmt.Sprintf(`'{"_tenant": "%s", "queue": "q"}'`, store.DefaultTenant())
+	const empty = `ARRAY(SELECT id FROM queen.queues WHERE name = 'empty')`
+	before := map[string]int64{}
+	for _, call := range []string{
+		`list_messages_v1(` + filter + `)`, `list_messages_v1(` + filter + `::jsonb || '{"status": "dead_letter"}')`,
+		`has_unlisted_messages_v1(` + filter + `)`, `get_analytics_v1(` + filter + `)`,
+		`log_pop_sample_v1(ARRAY(SELECT id FROM queen.queues WHERE name = 'q'), 'g', 64, now())`,
+		`log_pop_empty_scan_v1(` + empty + `, 'g', 'epoch', now(), TRUE)`,
+		`log_pop_queue_v1(` + tenant + `, 'empty', 'new', 'all', '', FALSE, FALSE)`,
+		`log_has_pending_v1('empty', 'g')`, `log_pop_estimate_v1('q', 'g', 1, 10)`, `log_discover_has_pending_v1('label', '', 'g')`,
+		`log_seek_step_v1('g', 'q', TRUE, NULL, ` + tenant + `, ` + nobody + `, 1000, 0)`,
+		`log_delete_group_step_v1('g', 'q', TRUE, ` + tenant + `, ` + nobody + `, 1000, 0)`,
+		`log_purge_step_v1(` + tenant + `, 'q', NULL, 'traces', TRUE, NULL, '', 1000, 1000)`,
+	} {
+		before[call] = b.buffersOf(call)
+	}
+	b.addLargeNeighbour()
+	for call, alone := range before {
+		assert.Less(t, b.buffersOf(call), 2*alone+60, call) // indexes get deeper
+	}
+}
+
+func TestDeadLettersOfManyPartitionsAreFoundBehindThoseOfANeighbour(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	const partitions = 2000
+	b.withDeadLetter("q", "g")
+	b.Exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, generate_series(1, $1) FROM queen.queues`, partitions)
+	b.addLargeNeighbour()
+	require.Less(t, b.buffersOf(`get_dlq_messages_v1('{"queue": "q", "limit": 1}')`), int64(4*partitions))
+	require.Less(t, b.buffersOf(`get_dlq_messages_v1('{"queue": "large", "limit": 1}')`), int64(partitions))
+}
+
+// addLargeNeighbour adds a queue to the default tenant. Each of its partitions has a cursor, a segment, a dead letter and a trace.
+func (b *bench) addLargeNeighbour() {
+	b.Exec(`WITH q AS (INSERT INTO queen.queues (name) VALUES ('large') RETURNING id),
+		p AS (INSERT INTO queen.log_partitions (queue_id, name, last_offset) SELECT id, generate_series(1, 12000), 0 FROM q RETURNING id, queue_id),
+		c AS (INSERT INTO queen.log_consumers (partition_id, consumer_group) SELECT id, 'g' FROM p),
+		s AS (INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob) SELECT id, 0, 0, now(), '' FROM p),
+		d AS (INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT id, 'g', 0 FROM p)
+		INSERT INTO queen.message_traces (partition_id, transaction_id, queue_id) SELECT id, 't', queue_id FROM p`)
+	b.Exec(`ANALYZE`)
 }
 
 func TestTheStepsOfARedriveDoNotReadTheWholeBacklog(t *testing.T) {

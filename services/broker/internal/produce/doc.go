@@ -30,7 +30,8 @@
 //	            again while the partition stays in flight
 //	busy        another transaction holds the partition. The busy segments are retried
 //	            together with a short wait, then each alone (invariant
-//	            no-head-of-line-blocking). A bundle that times out on another lock is halved.
+//	            no-head-of-line-blocking). A bundle that times out on another lock is halved,
+//	            and the segment that met the lock is repeated alone, with pauses that hold no slot.
 //	aborted     the bundle is submitted again until the deadline of its parts
 //	ambiguous   the bundle's fence is revoked, and the messages that a search of their
 //	            partitions shows to be missing are submitted again (invariant ambiguous-commits)

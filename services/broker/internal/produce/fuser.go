@@ -7,6 +7,7 @@ import (
 	"hash/maphash"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/internal/dedup"
 	"github.com/queenmq/queen/services/internal/segment"
+	"github.com/queenmq/queen/services/internal/shares"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -105,8 +107,9 @@ type Fuser struct {
 	FuserDeps
 	seed    maphash.Seed
 	queue   queue
-	held    chan struct{} // one token per locked partition that is written alone
-	apart   chan struct{} // the same for cold or rejected ones, which must not wait behind those
+	held    *shares.Set // one token per locked partition that is written alone, by queue
+	apart   *shares.Set // the same for cold or rejected ones, which must not wait behind those
+	blocked sync.Map    // the results of queueKey for which writeBlocked runs
 	seen    *lru.Cache[partitionHash, uuid.UUID]
 	metrics *fuserMetrics
 	frames  framePool
@@ -118,7 +121,7 @@ type Fuser struct {
 func NewFuser(deps FuserDeps) *Fuser {
 	f := &Fuser{
 		FuserDeps: deps, seed: maphash.MakeSeed(), queue: queue{rounds: deps.Rounds, partitions: make(map[Key]*partition)},
-		held: make(chan struct{}, maxAlone), apart: make(chan struct{}, maxAlone),
+		held: shares.New(maxAlone), apart: shares.New(maxAlone),
 		failures: rate.Sometimes{Interval: time.Second}, metrics: newFuserMetrics(deps.Meter),
 	}
 	f.seen, _ = lru.New[partitionHash, uuid.UUID](rememberedPartitions) // it fails only for a size below 1
@@ -126,8 +129,8 @@ func NewFuser(deps FuserDeps) *Fuser {
 }
 
 // maxAlone limits the locked partitions that are written outside bundles. The same number may be written
-// alone for other reasons.
-const maxAlone = 8
+// alone for other reasons. One queue gets 8 of each.
+const maxAlone = 14
 
 // Part is the messages that one request adds to one partition, in order.
 type Part struct {

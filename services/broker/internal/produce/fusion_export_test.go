@@ -1,5 +1,7 @@
 package produce
 
+import "github.com/queenmq/queen/services/internal/shares"
+
 // Waiting counts the messages that no bundle has taken.
 func Waiting(f *Fuser) (n int) {
 	f.queue.mu.Lock()
@@ -23,4 +25,4 @@ func Partitions(f *Fuser) int {
 const MaxSplits = maxSplits
 
 // LimitAlone replaces maxAlone.
-func LimitAlone(f *Fuser, n int) { f.held, f.apart = make(chan struct{}, n), make(chan struct{}, n) }
+func LimitAlone(f *Fuser, n int) { f.held, f.apart = shares.New(n), shares.New(n) }

@@ -246,6 +246,28 @@ func TestLockedPartitionsKeepNoOtherFromBeingWrittenAlone(t *testing.T) {
 	})
 }
 
+func TestNewPartitionsOfAQueueThatIsBeingCreatedStayOutOfRounds(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, true, produce.BundleMaxDefault, limits.AdmissionConfig{})
+		r.push(part("a", "1"))
+		r.next().response <- errLocked
+		first := r.next()
+		r.push(part("b", "1"))
+		second := r.next()
+		first.commit()
+		second.commit()
+		r.pending.Wait()
+		synctest.Wait()
+		r.push(part("c", "1"))
+		later := r.next()
+		later.commit()
+		r.pending.Wait()
+		require.Greater(t, second.wait, store.LockWait(time.Second))
+		require.Equal(t, store.SkipLocked, later.wait)
+	})
+}
+
 // pushToHeldPartition makes a push find its partition locked twice, so that its next call is alone.
 func (r *rig) pushToHeldPartition() {
 	r.db.result = holdPartition

@@ -7,11 +7,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/shares"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
@@ -53,33 +56,50 @@ func (w *writer) write(bundle []*pendingSegment) {
 
 // writeAlone writes a segment outside its bundle, so that waiting for its partition delays no other
 // partition.
-func (w *writer) writeAlone(seg *pendingSegment, slots chan struct{}) {
+func (w *writer) writeAlone(seg *pendingSegment, tokens *shares.Set) {
+	acquire := func(ctx context.Context) (release func(), err error) { return w.acquireAlone(ctx, seg, tokens) }
 	alone := &writer{Fuser: w.Fuser, ctx: seg.ctx(), single: true, splits: w.splits}
-	ctx, cancel := context.WithDeadline(alone.ctx, seg.deadline())
-	defer cancel()
-	release, err := w.acquireAlone(ctx, slots)
-	if err != nil {
+	if sqlcall.Holding(alone.ctx, acquire, func(ctx context.Context) error {
+		alone.ctx = ctx
+		alone.run([]*pendingSegment{seg}, seg.timeout())
+		return nil
+	}) != nil {
 		alone.reject(seg, limits.ErrOverloaded) // also if its own deadline passed before that of the admission queue
 		alone.complete(seg)
-	} else {
-		alone.run([]*pendingSegment{seg}, seg.timeout())
-		release()
 	}
 }
 
-// acquireAlone acquires a token for a partition that is written alone, and then a slot.
-func (f *Fuser) acquireAlone(ctx context.Context, slots chan struct{}) (release func(), err error) {
-	select {
-	case slots <- struct{}{}:
-	case <-ctx.Done():
-		return nil, ctx.Err()
+// writeBlocked writes a segment whose queue or partition another transaction is creating. Meanwhile the other new
+// partitions of the queue stay out of the rounds, each of which would wait for that transaction.
+func (w *writer) writeBlocked(seg *pendingSegment) {
+	w.blocked.Store(seg.queueKey(), nil)
+	defer w.blocked.Delete(seg.queueKey())
+	w.writeAlone(seg, w.held)
+}
+
+func (w *writer) isBlocked(seg *pendingSegment) bool {
+	_, blocked := w.blocked.Load(seg.queueKey())
+	return blocked && w.known(seg.partition.Key) == uuid.Nil
+}
+
+func (seg *pendingSegment) queueKey() string {
+	return string(seg.partition.Tenant[:]) + seg.partition.Queue
+}
+
+// acquireAlone acquires a token for a segment that is written alone, and then a slot.
+func (f *Fuser) acquireAlone(ctx context.Context, seg *pendingSegment, tokens *shares.Set) (release func(), err error) {
+	ctx, cancel := context.WithDeadline(ctx, seg.deadline())
+	defer cancel()
+	queue := seg.queueKey()
+	if err := tokens.Acquire(ctx, queue); err != nil {
+		return nil, err
 	}
 	slot, err := f.Admission.AcquireShared(ctx, limits.ClassPush)
 	if err != nil {
-		<-slots
+		tokens.Release(queue)
 		return nil, err
 	}
-	return func() { slot(); <-slots }, nil
+	return func() { slot(); tokens.Release(queue) }, nil
 }
 
 // timeout returns how long a segment can wait for its partition. It never equals busyWait, which
@@ -113,9 +133,10 @@ func (w *writer) submit(bundle []*pendingSegment, wait store.LockWait) (again, l
 		case wait == store.SkipLocked && sqlcall.Locked(err):
 			// Something other than a partition's row was locked, and the error does not say for which segment.
 			if half := len(bundle) / 2; half > 0 {
-				bundle = append(w.run(bundle[:half:half], wait), w.run(bundle[half:], wait)...)
+				return nil, append(w.run(bundle[:half:half], wait), w.run(bundle[half:], wait)...)
 			}
-			return nil, bundle
+			go w.writeBlocked(bundle[0])
+			return nil, nil
 		case wait == store.LockWait(busyWait) && sqlcall.Locked(err):
 			for _, seg := range bundle {
 				seg.submitted = false // it ended before it wrote anything
@@ -146,7 +167,7 @@ func (w *writer) submit(bundle []*pendingSegment, wait store.LockWait) (again, l
 }
 
 // prepare packs the segments and attaches their watermarks. A segment that cannot be packed fails. A
-// segment leaves the bundle if its segment is oversize or its dedup window takes long to load.
+// segment leaves the bundle if its segment is oversize, its queue is blocked or its dedup window takes long to load.
 func (w *writer) prepare(bundle []*pendingSegment) []*pendingSegment {
 	var kept, cold []*pendingSegment
 	for _, seg := range bundle {
@@ -160,6 +181,8 @@ func (w *writer) prepare(bundle []*pendingSegment) []*pendingSegment {
 			w.inOrder(seg.split(seg.bounds()...))
 		case seg.oversize():
 			go w.writeAlone(seg, w.apart)
+		case !w.single && w.isBlocked(seg):
+			go w.writeAlone(seg, w.held)
 		case w.tryWatermark(seg):
 			kept = append(kept, seg)
 		default:
