@@ -48,6 +48,9 @@ if none matches. Running it again continues with the rest.`,
 		if *most < 1 || *most > mostRedriveMax {
 			return usagef("--max is %d; use 1 to %d", *most, mostRedriveMax)
 		}
+		if cmd.Flags().Changed("parallel") {
+			a.hint("--parallel has no effect")
+		}
 		if err := a.chooseReceivers(cmd.Context(), filter, &to); err != nil {
 			return err
 		}
