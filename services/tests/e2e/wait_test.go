@@ -186,6 +186,18 @@ func TestAWaitCoversWhatWasSentFromSQL(t *testing.T) {
 	require.Equal(t, "completed", (<-ended).Object(t)["state"])
 }
 
+func TestAWaitReportsAHaltWhileMessagesAreStaged(t *testing.T) {
+	t.Parallel()
+	o := operator{t, harness.StartOne(t), "q", "g"}
+	o.b.Push(t, harness.Item{Queue: o.queue, Partition: "p", Payload: 1}, harness.Item{Queue: o.queue, Partition: "other", Payload: 1})
+	o.b.Pop(t, o.queue, o.query("batch=1"))
+	o.b.DB.Exec(t, `SELECT queen.send('q', '2', partition => 'p'), queen.send('q', '2', partition => 'other')`)
+	require.Equal(t, "timeout", o.stateOf(wholeQueue))
+	o.b.DB.Exec(t, `UPDATE queen.log_consumers SET halted_offset = 0, worker_id = NULL, batch_end = NULL WHERE partition_id = $1`, o.b.DB.PartitionID(t, o.queue, "p"))
+	require.Equal(t, "halted", o.do("", "wait", `{"timeout":60000}`)["state"])
+	require.Equal(t, "timeout", o.do("", "wait", `{"partition":"other","timeout":100}`)["state"])
+}
+
 func TestAWaitTellsCompletedMessagesFromThoseThatWerePassed(t *testing.T) {
 	t.Parallel()
 	completeNext := func(o operator, more string) {

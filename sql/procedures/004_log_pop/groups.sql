@@ -157,6 +157,7 @@ CREATE OR REPLACE FUNCTION queen.log_subscribe_v1(
 RETURNS BOOLEAN
 LANGUAGE plpgsql VOLATILE
 SET enable_seqscan = off
+SET jit = off
 AS $$
 DECLARE
     c_max_at_once CONSTANT INTEGER := 10000;

@@ -22,7 +22,7 @@ AS $$
         WHEN c.halted_offset IS NOT NULL THEN 'halted'
         WHEN p_has_pauses AND queen.log_paused_until_v1(p.queue_id, p_group, p.name) = 'infinity' THEN 'paused' END
     FROM (SELECT) AS one
-    LEFT JOIN LATERAL (SELECT x.* FROM queen.log_consumers AS x WHERE x.partition_id = p.id AND x.consumer_group = p_group OFFSET 0) AS c ON TRUE
+    LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
     CROSS JOIN LATERAL (
         SELECT COALESCE(c.committed, CASE WHEN p_start IS NOT NULL THEN (SELECT s.r_next - 1 FROM queen.log_next_at_v1(p, p_start) AS s) END, -1)
         OFFSET 0) AS n (committed)
@@ -102,13 +102,12 @@ BEGIN
         FROM unnest(p_tenants, p_groups, p_pids, p_froms, p_tos) WITH ORDINALITY AS u (tenant, grp, pid, first, last, ord)
         LEFT JOIN LATERAL (
             SELECT TRUE AS found, s.r_state AS state
-            FROM queen.log_partitions AS p
+            FROM queen.log_partition_of_v1(u.pid) AS p
             CROSS JOIN LATERAL (SELECT y.has_pauses FROM queen.queues AS y WHERE y.id = p.queue_id AND y.tenant_id = u.tenant OFFSET 0) AS q
             CROSS JOIN LATERAL (
                 SELECT CASE WHEN NOT EXISTS (SELECT FROM queen.log_consumer_of_v1(p.id, u.grp))
                             THEN (SELECT r.r_at FROM queen.log_subscription_record_v1(p.queue_id, u.grp) AS r) END OFFSET 0) AS b (start)
             CROSS JOIN LATERAL queen.log_wait_state_v1(p, q.has_pauses, u.grp, b.start, u.first, u.last) AS s
-            WHERE p.id = u.pid
             OFFSET 0) AS k ON TRUE
         OFFSET 0) AS x
     WHERE x.state IS NOT NULL;

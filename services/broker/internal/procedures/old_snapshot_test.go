@@ -76,6 +76,9 @@ func (b *agedBench) alone() {
 	b.count("poller", func(context.Context) error {
 		return b.Try(`SELECT * FROM queen.log_changes_v1('1 hour', NULL, NULL, 1)`)
 	})
+	b.count("check of a wait", func(context.Context) error {
+		return b.Try(`SELECT * FROM queen.log_wait_states_v1(ARRAY[$1::uuid], '{g}', ARRAY[$2::uuid], '{0}', '{0}')`, tenant, b.pid)
+	})
 	b.count("probe of a partition", func(ctx context.Context) error {
 		_, err := b.store.PartitionHasPending(ctx, tenant, "q", "p0", "g")
 		return err

@@ -97,11 +97,11 @@ func (s *Service) Wait(ctx context.Context, call *entry.Call, req Request) (r Re
 	}
 	deadline := time.Now().Add(req.Timeout)
 	if req.Offset == nil && req.Resume == nil {
-		if moved, err := s.awaitStaged(ctx, call.Tenant, req, deadline); err != nil {
+		if state, err := s.awaitStaged(ctx, call.Tenant, req, deadline); err != nil {
 			return r, err
-		} else if !moved {
-			s.ended[timedOut].Add(1)
-			return Result{State: timedOut}, nil
+		} else if state != "" {
+			s.ended[state].Add(1)
+			return Result{State: state}, nil
 		}
 	}
 	w, err := s.begin(ctx, call.Tenant, req)

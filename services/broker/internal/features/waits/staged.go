@@ -18,34 +18,44 @@ const (
 	lastStagedPause  = time.Second
 )
 
-// awaitStaged waits until the messages that queen.send has committed so far have their offsets. A wait would otherwise
-// report a queue as completed whose messages have not reached it. It returns false if the time is up first.
-func (s *Service) awaitStaged(ctx context.Context, tenant uuid.UUID, req Request, deadline time.Time) (bool, error) {
-	last, err := s.lastStaged(ctx, tenant, req, math.MaxInt64)
-	if err != nil || last == nil || req.Timeout <= 0 {
-		return last == nil, err
-	}
-	if !s.Pops.CountAsParked(baseWeight) {
-		return false, limits.ErrOverloaded
-	}
-	defer s.Pops.UncountAsParked(baseWeight)
-	for polls := 0; err == nil && last != nil && time.Until(deadline) > 0; polls++ {
+// awaitStaged waits until the messages that queen.send has committed so far have their offsets. A wait would otherwise report a
+// queue as completed whose messages have not reached it. It returns the state of a wait that ends before that, or else "".
+func (s *Service) awaitStaged(ctx context.Context, tenant uuid.UUID, req Request, deadline time.Time) (state string, _ error) {
+	parked := false
+	defer func() {
+		if parked {
+			s.Pops.UncountAsParked(baseWeight)
+		}
+	}()
+	for polls, last := 0, new(int64(math.MaxInt64)); ; polls++ {
+		upTo, stopped := *last, false
+		err := s.admitted(ctx, func(ctx context.Context) error {
+			return sqlcall.For(s.DB.DB, tenant).Row(ctx, "find staged messages", `
+				SELECT id, CASE WHEN id IS NULL THEN FALSE ELSE queen.log_wait_stopped_v1($1, $2, $5) <> '{}' END
+				FROM queen.log_wait_staged_v1($1, $2, NULLIF($3, ''), $4) AS id`, []any{tenant, req.Queue, req.Partition, upTo, req.Group}, &last, &stopped)
+		})
+		if err != nil || last == nil {
+			return "", err
+		}
+		if stopped { // no staged message can change that result
+			if w, err := s.begin(ctx, tenant, req); err == nil && (w.state == halted || w.state == paused) {
+				return w.state, nil
+			}
+		}
+		if time.Until(deadline) <= 0 {
+			return timedOut, nil
+		}
+		if !parked {
+			if parked = s.Pops.CountAsParked(baseWeight); !parked {
+				return "", limits.ErrOverloaded
+			}
+		}
 		select {
 		case <-time.After(min(lifecycle.Backoff(polls, firstStagedPause, lastStagedPause), time.Until(deadline))):
-			last, err = s.lastStaged(ctx, tenant, req, *last)
 		case <-s.Hub.Done():
-			return false, nil
+			return timedOut, nil
 		case <-ctx.Done():
-			return false, ctx.Err()
+			return "", ctx.Err()
 		}
 	}
-	return last == nil, err
-}
-
-func (s *Service) lastStaged(ctx context.Context, tenant uuid.UUID, req Request, upTo int64) (id *int64, _ error) {
-	err := s.admitted(ctx, func(ctx context.Context) error {
-		return sqlcall.For(s.DB.DB, tenant).Row(ctx, "find staged messages", `SELECT queen.log_wait_staged_v1($1, $2, NULLIF($3, ''), $4)`,
-			[]any{tenant, req.Queue, req.Partition, upTo}, &id)
-	})
-	return id, err
 }
