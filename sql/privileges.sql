@@ -22,6 +22,14 @@ BEGIN
             WHERE a.datname = current_database() AND a.application_name LIKE 'queen%');
     END IF;
 
+    -- A function with the owner's rights is closed to PUBLIC, through which these roles run the others.
+    FOR v_grant IN
+        SELECT r.rolname FROM pg_catalog.pg_roles AS r
+        WHERE r.oid = ANY (v_roles) AND NOT has_function_privilege(r.oid, 'queen.log_adjust_fillfactor_v1()', 'EXECUTE')
+    LOOP
+        EXECUTE format('GRANT EXECUTE ON FUNCTION queen.log_adjust_fillfactor_v1() TO %I', v_grant.rolname);
+    END LOOP;
+
     FOR v_object IN
         WITH ours (oid, needed) AS (
             SELECT t.r_table::regclass::oid, 'SELECT'::TEXT || t.r_changes FROM queen.runtime_tables_v1() AS t

@@ -212,7 +212,7 @@ func TestAnApplicationReachesNoTable(t *testing.T) {
 	// Every other function runs with the caller's rights, and so reaches no table either.
 	require.Equal(t, []string{
 		"application_ack_v1 search_path=pg_catalog, pg_temp", "application_erase_grants_v1 search_path=pg_catalog, pg_temp",
-		"application_send_v1 search_path=pg_catalog, pg_temp",
+		"application_send_v1 search_path=pg_catalog, pg_temp", "log_adjust_fillfactor_v1 search_path=pg_catalog, pg_temp",
 	},
 		scan[[]string](t, db, `SELECT array_agg(concat(proname, ' ', proconfig[1]) ORDER BY proname) FROM pg_proc WHERE prosecdef AND pronamespace`+ours))
 	for _, statement := range []string{

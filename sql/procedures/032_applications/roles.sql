@@ -106,7 +106,7 @@ BEGIN
 END
 $$;
 
--- Revokes the privilege that PUBLIC has on the functions of this subject when they are new or restored.
+-- Revokes the privilege that PUBLIC has on the functions of this subject, and on any with the owner's rights, when they are new or restored.
 CREATE OR REPLACE FUNCTION queen.application_close_v1()
 RETURNS VOID
 LANGUAGE plpgsql
@@ -124,7 +124,7 @@ BEGIN
         SELECT p.oid::regprocedure AS name, substring(p.proname FROM '^(?:application_)?(send|ack)(?:_v1)?$') AS serves
         FROM pg_proc AS p
         WHERE p.pronamespace = 'queen'::regnamespace AND has_function_privilege('public', p.oid, 'EXECUTE')
-          AND (p.proname IN ('send', 'ack', 'grant_application', 'revoke_application') OR starts_with(p.proname, 'application_'))
+          AND (p.prosecdef OR p.proname IN ('send', 'ack', 'grant_application', 'revoke_application') OR starts_with(p.proname, 'application_'))
     LOOP
         EXECUTE format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', v_function.name);
         CONTINUE WHEN v_function.serves IS NULL;

@@ -23,7 +23,7 @@
 //	traces     deletes traces older than TraceDays, if that is set
 //
 // An old snapshot makes the plan and the metrics phase read ever more deleted rows. The interval is therefore
-// at least twenty times as long as those take, up to a minute.
+// at least twenty times as long as those take, up to a minute. Each pass also adjusts the fillfactor of two tables to it.
 //
 // If a phase fails, the later ones still run. The pass ends early only if the plan cannot be read,
 // the session is lost or the process stops.

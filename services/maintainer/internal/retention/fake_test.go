@@ -558,7 +558,8 @@ func (s *fakeSession) PurgeMetrics(ctx context.Context, _ time.Time, rows int) (
 	return n, nil
 }
 
-// The phases that use the next four methods are tested against a database.
+// The phases that use the next five methods are tested against a database.
+func (*fakeSession) AdjustFillfactor(context.Context) error                      { return nil }
 func (*fakeSession) DeletionStep(context.Context, int) (int64, error)            { return 0, nil }
 func (*fakeSession) ErasureStep(context.Context, int) (int64, error)             { return 0, nil }
 func (*fakeSession) ForecastDeletion(context.Context) (int64, int64, error)      { return 0, 0, nil }

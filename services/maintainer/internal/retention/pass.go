@@ -62,6 +62,9 @@ func (c *pass) all(ctx context.Context) error {
 	if err := c.tolerate(ctx, c.scheduleEviction(ctx)); err != nil {
 		return err
 	}
+	if err := c.tolerate(ctx, c.session.AdjustFillfactor(ctx)); err != nil {
+		return err
+	}
 	for _, p := range phases {
 		if err := c.phase(ctx, p.name, p.run); err != nil {
 			return err

@@ -45,6 +45,7 @@ type session interface {
 	ExpireTraces(ctx context.Context, cutoff time.Time, rows int) (int64, error)
 	CleanupStep(ctx context.Context, cutoff time.Time, after PartitionKey, rows int) (Cleanup, error)
 	PurgeMetrics(ctx context.Context, cutoff time.Time, rows int) (int64, error)
+	AdjustFillfactor(ctx context.Context) error
 	WalkStep(ctx context.Context, after uuid.UUID, limit int, deep bool) (Walk, error)
 	ClockDue(ctx context.Context, name string, every time.Duration) (bool, error)
 	Position(ctx context.Context, name string) (uuid.UUID, error)

@@ -138,6 +138,11 @@ func (m *Session) PurgeMetrics(ctx context.Context, cutoff time.Time, rows int) 
 	return deleted, err
 }
 
+// AdjustFillfactor keeps updates on their page while a snapshot is old (log_adjust_fillfactor_v1).
+func (m *Session) AdjustFillfactor(ctx context.Context) error {
+	return m.write(ctx, "adjust the fillfactor", `SELECT queen.log_adjust_fillfactor_v1()`, nil, nil)
+}
+
 // ErasureStep does the next step for any tenant that is being erased, and returns the rows that it worked on
 // (tenants_erase_next_v1).
 func (m *Session) ErasureStep(ctx context.Context, rows int) (worked int64, err error) {
