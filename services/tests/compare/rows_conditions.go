@@ -25,9 +25,9 @@ const (
 // conditionRows returns loads of the first table without traffic, or on a database that something slows down.
 func conditionRows(divisor int) []row {
 	named := namedRows(queueRows(divisor))
-	named[rowFewQuiet] = newRow(rowFewQuiet, "few, and a second queue with 100 messages a second", vary(fewLoad, func(l *load) {
-		l.Quiet, l.Queues = 100, 2
-		l.Producers, l.Partitions, l.Consumers = l.Producers+l.Quiet, l.Partitions*l.Queues, l.Consumers*l.Queues
+	named[rowFewQuiet] = newRow(rowFewQuiet, "few, and a second queue with 100 messages a second on 1,000 partitions", vary(fewLoad, func(l *load) {
+		l.Quiet, l.Hot, l.Queues = 100, l.Partitions, 2
+		l.Producers, l.Partitions, l.Consumers = l.Producers+l.Quiet, 1000*l.Queues, l.Consumers*l.Queues
 	}))
 	standby := func(name, of string) row {
 		return newRow(name, of+" with a synchronous standby that adds 3 ms to each commit", vary(named[of].load, func(l *load) { l.Standby = standbyDelay }))

@@ -28,6 +28,7 @@ type Load struct {
 	Defaults bool          `json:"defaults,omitempty"`   // consumers have the system's default settings
 	Standby  time.Duration `json:"standby_ns,omitempty"` // how long a synchronous standby takes to confirm a commit
 	Quiet    int           `json:"quiet,omitempty"`      // of Producers, those that each push once a second to the second of two queues
+	Hot      int           `json:"hot,omitempty"`        // with Quiet, the partitions of the first queue that get the other pushes
 	Snapshot bool          `json:"snapshot,omitempty"`   // a transaction that began before the load keeps its snapshot
 
 	Worker   string `json:"worker,omitempty"`   // the program that consumes, if the driver does not

@@ -297,7 +297,7 @@ func (l Load) firstPartition(n int, quiet bool) int {
 	case quiet:
 		first = first*l.Queues + 1
 	case l.Quiet > 0:
-		first *= l.Queues
+		first = first % l.Hot * l.Queues
 	case l.Random && l.Queues > 1:
 		first = first*l.Queues + rand.New(rand.NewPCG(uint64(n), 0)).IntN(l.Queues)
 	}

@@ -164,14 +164,14 @@ func TestRandomProducersChooseTheQueueAtRandom(t *testing.T) {
 
 func TestOnlyQuietProducersPushToTheSecondQueue(t *testing.T) {
 	t.Parallel()
-	l, used := Load{Batch: 1, Producers: 5, Quiet: 2, Queues: 2, Partitions: 6}, map[int]bool{}
+	l, used := Load{Batch: 1, Producers: 5, Quiet: 2, Hot: 2, Queues: 2, Partitions: 6}, map[int]bool{}
 	for n := range 30 {
 		own, quiet := l.ofProducer(n % l.Producers)
 		used[l.firstPartition(n, quiet)] = true
 		require.Equal(t, n%l.Producers < l.Quiet, l.QueueOf(l.firstPartition(n, quiet)) == 1)
 		require.Equal(t, quiet, own.Rate == l.Quiet)
 	}
-	require.Len(t, used, l.Partitions)
+	require.Equal(t, map[int]bool{0: true, 2: true, 1: true, 3: true, 5: true}, used)
 }
 
 // lateJob waits for a second, and then finishes an item each millisecond, up to 500.
