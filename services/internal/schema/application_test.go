@@ -68,11 +68,14 @@ func tenantOf(t *testing.T, owner, app *pgdb.DB, before string) string {
 const closed = `SELECT array_agg(proname::text ORDER BY proname) FROM pg_proc
 	WHERE pronamespace::regnamespace::text IN ('queen', 'queen_streams') AND NOT has_function_privilege($1, oid, 'EXECUTE')`
 
+// adjustFillfactor is open to runtime roles.
+const adjustFillfactor = "log_adjust_fillfactor_v1"
+
 func ownersFunctions(more ...string) []string {
 	return append(more, "application_allow_v1", "application_bind_v1", "application_close_v1", "application_covers_v1", "application_erase_grants_v1", "application_functions_v1",
 		"application_grants_v1", "application_lock_v1", "application_origin_v1", "application_outdated_v1", "application_require_active_v1",
 		"application_require_plaintext_v1",
-		"application_tenant_v2", "grant_application", "revoke_application")
+		"application_tenant_v2", "grant_application", adjustFillfactor, "revoke_application")
 }
 
 func TestTheTenantComesFromTheGrantOfTheSessionsRole(t *testing.T) {
@@ -161,7 +164,12 @@ func TestARuntimeRoleIsNoApplication(t *testing.T) {
 	exec(t, db, shut)
 	_, err := schema.Grant(t.Context(), db, runtime.Config().User)
 	require.NoError(t, err)
-	require.Subset(t, scan[[]string](t, db, closed, runtime.Config().User), ownersFunctions("ack", "send"))
+	require.Subset(t, append(scan[[]string](t, db, closed, runtime.Config().User), adjustFillfactor), ownersFunctions("ack", "send"))
+
+	exec(t, db, `REVOKE ALL ON FUNCTION queen.`+adjustFillfactor+` FROM `+nameOf(runtime))
+	_, err = schema.Apply(t.Context(), db, schema.Options{Force: true})
+	require.NoError(t, err)
+	require.NotContains(t, scan[[]string](t, db, closed, runtime.Config().User), adjustFillfactor, "an upgrade grants it")
 	require.False(t, scan[bool](t, db, `SELECT has_table_privilege($1, 'queen.application_roles', 'INSERT, UPDATE, DELETE, TRUNCATE')`, runtime.Config().User))
 }
 
