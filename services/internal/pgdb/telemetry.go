@@ -2,6 +2,7 @@ package pgdb
 
 import (
 	"context"
+	"strings"
 
 	"github.com/exaring/otelpgx"
 	"github.com/jackc/pgx/v5"
@@ -40,11 +41,11 @@ func WithTelemetry(tracers trace.TracerProvider, meters metric.MeterProvider) Op
 type tracer struct{ *otelpgx.Tracer }
 
 func (t tracer) TraceBatchStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceBatchStartData) context.Context {
-	var last pgx.TraceQueryStartData
-	for _, q := range data.Batch.QueuedQueries {
-		last.SQL = q.SQL
+	statements := make([]string, data.Batch.Len())
+	for i, q := range data.Batch.QueuedQueries {
+		statements[i] = q.SQL
 	}
-	return t.TraceQueryStart(ctx, conn, last)
+	return t.TraceQueryStart(ctx, conn, pgx.TraceQueryStartData{SQL: strings.Join(statements, "; ")})
 }
 
 func (tracer) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData) {}
