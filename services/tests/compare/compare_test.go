@@ -204,22 +204,21 @@ func TestReportHasMediansAndAims(t *testing.T) {
 
 func TestAimsAgainstAReleaseNeedAnotherBuild(t *testing.T) {
 	t.Parallel()
-	const rows = "-only ordinary,groups-idle -systems queen -rounds 1 "
+	const rows = "-only ordinary,many -systems queen -rounds 1 "
 	result := func(s step) *workload.Result {
 		if s.System == queenB {
-			return &workload.Result{Rate: 200, P99: 10, Postgres: 200, Commits: 4, Statements: 5, Idle: workload.IdleCost{Postgres: 100}}
+			return &workload.Result{Rate: 200, P99: 10, Postgres: 200, Servers: 300, Commits: 4, Statements: 5}
 		}
-		return &workload.Result{Rate: 200, P99: 6, Postgres: 80, Commits: 1, Statements: 2, Idle: workload.IdleCost{Postgres: 5}}
+		return &workload.Result{Rate: 200, P99: 6, Postgres: 80, Servers: 150, Commits: 1, Statements: 2}
 	}
 	const ownAim = "| `ordinary` | commits per message | 1.00 | at most 1.2 | OK |\n"
 	for _, build := range []string{"-before HEAD", "-b-queen ."} {
 		_, out := printed(parse(t, rows+build), result)
 		require.Contains(t, out, ownAim)
 		for _, line := range []string{
-			"| queen-b | 200 | 10.0 | 200 | | | 4.00 | 5.00 |",
-			"| `ordinary` | PostgreSQL time per message against queen-b | 0.40 | at most 0.45 | OK |",
-			"| `ordinary` | p99 against queen-b | 0.60 | at most 0.5 | MISS |",
-			"| `groups-idle` | PostgreSQL time against queen-b | 0.05 | at most 0.1 | OK |",
+			"| queen-b | 200 | 10.0 | 200 | 300 | | 4.00 | 5.00 |",
+			"| `many` | PostgreSQL time per message against queen-b | 0.40 | at most 1.05 | OK |",
+			"| `ordinary` | Queen's own time per message against queen-b | 0.70 | at most 0.6 | MISS |",
 		} {
 			require.Contains(t, out, line+"\n")
 		}
