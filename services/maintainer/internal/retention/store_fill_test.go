@@ -26,7 +26,11 @@ func TestUpdatesStayOnTheirPageBesideAnOldSnapshot(t *testing.T) { //nolint:para
 		}
 		return n
 	}
-	b.Exec(`SELECT queen.log_provision_v1(array_agg('00000000-0000-0000-0000-000000000001'::uuid), array_agg('q'::text), array_agg('p' || i)) FROM generate_series(1, 200) AS i`)
+	create := func(from, to int) {
+		b.Exec(`SELECT queen.log_provision_v1(array_agg('00000000-0000-0000-0000-000000000001'::uuid), array_agg('q'::text), array_agg('p' || i))
+			FROM generate_series($1::int, $2::int) AS i`, from, to)
+	}
+	create(1, 200)
 	usual := []int64{fill("log_partitions"), fill("log_consumers")}
 
 	snapshot := b.Session()
@@ -37,15 +41,22 @@ func TestUpdatesStayOnTheirPageBesideAnOldSnapshot(t *testing.T) { //nolint:para
 
 	b.Exec(`ALTER TABLE queen.log_partitions SET (autovacuum_enabled = off)`)
 	before := moves()
-	require.Equal(t, []int64{10, usual[1]}, adjusted())
+	require.Equal(t, []int64{11, usual[1]}, adjusted())
 	require.Less(t, moves(), before/4)
 
-	b.Exec(`ALTER TABLE queen.log_partitions SET (fillfactor = 90)`)
-	require.Equal(t, []int64{90, usual[1]}, adjusted(), "an operator's value stays")
+	// The table has 16,000 old versions now.
+	create(201, 5000)
+	require.Equal(t, []int64{11, usual[1]}, adjusted())
+	create(5001, 5600)
+	require.Equal(t, usual, adjusted(), "new rows would leave their pages empty")
+	b.Exec(`DELETE FROM queen.log_partitions WHERE name <> 'p1'`)
 
-	b.Exec(`ALTER TABLE queen.log_partitions SET (fillfactor = 10); ALTER TABLE queen.log_consumers SET (fillfactor = 10)`)
-	require.Equal(t, []int64{10, 10}, adjusted())
+	b.Exec(`ALTER TABLE queen.log_partitions SET (fillfactor = 90); ALTER TABLE queen.log_consumers SET (fillfactor = 10)`)
+	require.Equal(t, []int64{90, 10}, adjusted(), "an operator's value stays")
+
+	b.Exec(`ALTER TABLE queen.log_partitions SET (fillfactor = 70)`)
+	require.Equal(t, []int64{11, 10}, adjusted())
 	_, err = snapshot.Exec(ctx, `COMMIT`)
 	require.NoError(t, err)
-	require.Equal(t, usual, adjusted())
+	require.Equal(t, []int64{usual[0], 10}, adjusted())
 }
