@@ -198,6 +198,18 @@ func TestAWaitReportsAHaltWhileMessagesAreStaged(t *testing.T) {
 	require.Equal(t, "timeout", o.do("", "wait", `{"partition":"other","timeout":100}`)["state"])
 }
 
+func TestAWaitReportsAPauseWhileMessagesAreStagedOnlyIfItHoldsOneBack(t *testing.T) {
+	t.Parallel()
+	o := operator{t, harness.StartOne(t), "q", "g"}
+	o.b.Push(t, harness.Item{Queue: o.queue, Partition: "p", Payload: 1})
+	o.b.AckOK(t, o.group, o.b.Pop(t, o.queue, o.query("batch=1")).Acks("completed")...)
+	o.do("p", "pause", "")
+	o.b.DB.Exec(t, `SELECT queen.send('q', '2', partition => 'other')`)
+	require.Equal(t, "timeout", o.stateOf(wholeQueue))
+	o.b.Push(t, harness.Item{Queue: o.queue, Partition: "p", Payload: 3})
+	require.Equal(t, "paused", o.stateOf(wholeQueue))
+}
+
 func TestAWaitTellsCompletedMessagesFromThoseThatWerePassed(t *testing.T) {
 	t.Parallel()
 	completeNext := func(o operator, more string) {

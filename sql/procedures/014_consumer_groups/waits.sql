@@ -131,6 +131,27 @@ BEGIN
 END
 $$;
 
+-- Returns 'halted' or 'paused' if one of those partitions would end a wait that began now, or else NULL. It reads no others.
+CREATE OR REPLACE FUNCTION queen.log_wait_stopped_state_v1(p_tenant UUID, p_queue TEXT, p_group TEXT, p_partition TEXT, p_pid UUID)
+RETURNS TEXT
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    RETURN (
+        SELECT min(s.r_state)
+        FROM (
+            SELECT array_agg(p_tenant), array_agg(p_group), array_agg(p.id), array_agg(p.log_start), array_agg(p.last_offset)
+            FROM unnest(queen.log_wait_stopped_v1(p_tenant, p_queue, p_group)) AS u (pid)
+            CROSS JOIN LATERAL queen.log_partition_of_v1(u.pid) AS p
+            WHERE (p.name <> p_partition) IS NOT TRUE AND (u.pid <> p_pid) IS NOT TRUE) AS a (tenants, groups, pids, froms, tos)
+        CROSS JOIN LATERAL queen.log_wait_states_v1(a.tenants, a.groups, a.pids, a.froms, a.tos) AS s
+        WHERE s.r_state IN ('halted', 'paused'));
+END
+$$;
+
 -- Returns the highest id up to p_up_to of the staged messages of a queue or a partition, or NULL if a sweeper has moved them all.
 CREATE OR REPLACE FUNCTION queen.log_wait_staged_v1(p_tenant UUID, p_queue TEXT, p_partition TEXT, p_up_to BIGINT)
 RETURNS BIGINT

@@ -59,7 +59,7 @@ func TestCallsForASmallQueueReadNothingOfALargeNeighbour(t *testing.T) {
 		`log_redrive_plan_v1(` + filter + `, 100)`, `log_redrive_count_v1(` + filter + `)`, `log_dlq_groups_v1(` + tenant + `, 'q', NULL)`,
 		`get_partition_liveness_v1()`, `list_queues_v1()`, `get_namespaces_v1()`, `get_consumer_groups_v4()`,
 		`log_lagging_list_v1(0, ` + tenant + `, 10)`, `log_group_details_v1('g', ` + tenant + `, NULL, NULL, 10)`,
-		`log_group_summaries_v1(` + tenant + `, NULL)`, `log_wait_stopped_v1(` + tenant + `, 'q', 'g')`,
+		`log_group_summaries_v1(` + tenant + `, NULL)`, `log_wait_stopped_state_v1(` + tenant + `, 'q', 'g', NULL, NULL)`,
 		`webhook_get_v1(` + tenant + `, 'q', 'g', FALSE)`,
 	} {
 		require.Less(t, b.allRowsRead(call), int64(rows/10), call)

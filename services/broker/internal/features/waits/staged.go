@@ -28,19 +28,15 @@ func (s *Service) awaitStaged(ctx context.Context, tenant uuid.UUID, req Request
 		}
 	}()
 	for polls, last := 0, new(int64(math.MaxInt64)); ; polls++ {
-		upTo, stopped := *last, false
+		upTo := *last
 		err := s.admitted(ctx, func(ctx context.Context) error {
 			return sqlcall.For(s.DB.DB, tenant).Row(ctx, "find staged messages", `
-				SELECT id, CASE WHEN id IS NULL THEN FALSE ELSE queen.log_wait_stopped_v1($1, $2, $5) <> '{}' END
-				FROM queen.log_wait_staged_v1($1, $2, NULLIF($3, ''), $4) AS id`, []any{tenant, req.Queue, req.Partition, upTo, req.Group}, &last, &stopped)
+				SELECT id, COALESCE(CASE WHEN id IS NOT NULL THEN queen.log_wait_stopped_state_v1($1, $2, $5, NULLIF($3, ''), $6) END, '')
+				FROM queen.log_wait_staged_v1($1, $2, NULLIF($3, ''), $4) AS id`,
+				[]any{tenant, req.Queue, req.Partition, upTo, req.Group, req.PartitionID}, &last, &state)
 		})
-		if err != nil || last == nil {
-			return "", err
-		}
-		if stopped { // no staged message can change that result
-			if w, err := s.begin(ctx, tenant, req); err == nil && (w.state == halted || w.state == paused) {
-				return w.state, nil
-			}
+		if err != nil || last == nil || state != "" { // no staged message can change a halt or a pause
+			return state, err
 		}
 		if time.Until(deadline) <= 0 {
 			return timedOut, nil
