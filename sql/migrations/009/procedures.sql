@@ -88,6 +88,7 @@ DROP FUNCTION IF EXISTS queen.log_timers_claim_v1(SMALLINT[], TIMESTAMPTZ, INTEG
 DROP FUNCTION IF EXISTS queen.log_timers_lanes_v1(UUID[], TEXT[], TEXT[]);
 DROP FUNCTION IF EXISTS queen.log_unheld_pending_v1(UUID, BOOLEAN, TEXT, TIMESTAMPTZ, TIMESTAMPTZ);
 DROP FUNCTION IF EXISTS queen.log_unread_v1(UUID, TIMESTAMPTZ, UUID[], TEXT[], BIGINT[]);
+DROP FUNCTION IF EXISTS queen.log_wait_states_v1(UUID[], TEXT[], UUID[], BIGINT[], BIGINT[]);
 DROP FUNCTION IF EXISTS queen.queue_default_columns_v1(JSONB);
 DROP FUNCTION IF EXISTS queen.queue_option_list_v1();
 DROP FUNCTION IF EXISTS queen.queue_options_with_flags_v1(JSONB);

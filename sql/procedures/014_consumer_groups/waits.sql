@@ -2,6 +2,17 @@
 --
 -- Locks: only those of a SELECT.
 
+-- Returns whether a cursor with these columns has completed or skipped the offsets p_from to p_to, which it has passed.
+-- The function is inlined.
+CREATE OR REPLACE FUNCTION queen.log_wait_passed_v1(p_gaps INT8RANGE, p_skipped JSONB, p_from BIGINT, p_to BIGINT)
+RETURNS TABLE (r_state TEXT)
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT CASE WHEN p_gaps && int8range(p_from, p_to, '[]') OR p_skipped IS NOT NULL AND EXISTS (
+                    SELECT FROM jsonb_array_elements(p_skipped) AS e WHERE (e -> 0)::BIGINT <= p_to AND (e -> 1)::BIGINT >= p_from)
+                THEN 'skipped' ELSE 'completed' END
+$$;
+
 -- Returns where a group stands with the offsets p_from to p_to of a partition: completed, skipped, halted, paused, or NULL
 -- if it is on its way. p_start is the time from which the group is subscribed, or NULL. The function is inlined.
 CREATE OR REPLACE FUNCTION queen.log_wait_state_v1(
@@ -14,11 +25,10 @@ AS $$
         -- A lease can still complete messages that retention has deleted, and a pause does not end it.
         WHEN c.committed < p_to AND c.batch_end >= p_to AND c.lease_expires_at >= statement_timestamp() THEN NULL
         WHEN queen.log_passed_v1(p.id, p.replay_end, p_group, GREATEST(n.committed, p.log_start - 1)) >= p_to THEN
-            CASE WHEN c.partition_id IS NULL OR c.committed < LEAST(p_to, p.log_start - 1) OR c.gaps && int8range(p_from, p_to, '[]')
-                      OR p_from = p_to AND (c.committed < p_to OR p.replay_end >= p_to AND queen.log_only_group_v1(p.id, p_to) <> p_group)
-                      OR c.skipped IS NOT NULL AND EXISTS (
-                          SELECT FROM jsonb_array_elements(c.skipped) AS e WHERE (e -> 0)::BIGINT <= p_to AND (e -> 1)::BIGINT >= p_from)
-                 THEN 'skipped' ELSE 'completed' END
+            CASE WHEN c.partition_id IS NULL OR c.committed < LEAST(p_to, p.log_start - 1)
+                      -- After an AND, the segment would also be read when replay_end is NULL.
+                      OR p_from = p_to AND (c.committed < p_to OR CASE WHEN p.replay_end >= p_to THEN queen.log_only_group_v1(p.id, p_to) <> p_group END)
+                 THEN 'skipped' ELSE (SELECT s.r_state FROM queen.log_wait_passed_v1(c.gaps, c.skipped, p_from, p_to) AS s) END
         WHEN c.halted_offset IS NOT NULL THEN 'halted'
         WHEN p_has_pauses AND queen.log_paused_until_v1(p.queue_id, p_group, p.name) = 'infinity' THEN 'paused' END
     FROM (SELECT) AS one
@@ -40,6 +50,7 @@ CREATE OR REPLACE FUNCTION queen.log_wait_begin_v2(
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_custom_plan
 SET enable_seqscan = off
+SET enable_memoize = off
 SET jit = off
 AS $$
 DECLARE
@@ -87,7 +98,11 @@ $$;
 
 -- Returns the states of ranges that log_wait_begin_v2 has returned, with their positions from 0. It leaves out those
 -- without one. The messages of a partition or a queue that was deleted are skipped.
-CREATE OR REPLACE FUNCTION queen.log_wait_states_v1(p_tenants UUID[], p_groups TEXT[], p_pids UUID[], p_froms BIGINT[], p_tos BIGINT[])
+--
+-- A range that its cursor has passed costs one lookup, so checking a queue is much faster than any way of passing it. Only with
+-- p_single is the partition of a single offset read then, because it may be a replay for another group. A wait for a queue ignores those.
+CREATE OR REPLACE FUNCTION queen.log_wait_states_v1(
+    p_tenants UUID[], p_groups TEXT[], p_pids UUID[], p_froms BIGINT[], p_tos BIGINT[], p_single BOOLEAN DEFAULT TRUE)
 RETURNS TABLE (r_at INTEGER, r_state TEXT)
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
@@ -98,17 +113,18 @@ BEGIN
     RETURN QUERY
     SELECT x.at, x.state
     FROM (
-        SELECT (u.ord - 1)::int AS at, CASE WHEN k.found THEN k.state ELSE 'skipped' END AS state
+        SELECT (u.ord - 1)::int AS at, CASE
+            WHEN c.committed >= u.last AND NOT (p_single AND u.first = u.last) THEN (SELECT s.r_state FROM queen.log_wait_passed_v1(c.gaps, c.skipped, u.first, u.last) AS s)
+            ELSE (
+                SELECT CASE WHEN count(*) > 0 THEN min(s.r_state) ELSE 'skipped' END
+                FROM queen.log_partition_of_v1(u.pid) AS p
+                -- In this form the tenant is no index condition, which would read all of its queues.
+                CROSS JOIN LATERAL (SELECT y.has_pauses FROM queen.queues AS y WHERE y.id = p.queue_id AND (y.tenant_id = u.tenant) IS TRUE OFFSET 0) AS q
+                CROSS JOIN LATERAL (
+                    SELECT CASE WHEN c.committed IS NULL THEN (SELECT r.r_at FROM queen.log_subscription_record_v1(p.queue_id, u.grp) AS r) END OFFSET 0) AS b (start)
+                CROSS JOIN LATERAL queen.log_wait_state_v1(p, q.has_pauses, u.grp, b.start, u.first, u.last) AS s) END AS state
         FROM unnest(p_tenants, p_groups, p_pids, p_froms, p_tos) WITH ORDINALITY AS u (tenant, grp, pid, first, last, ord)
-        LEFT JOIN LATERAL (
-            SELECT TRUE AS found, s.r_state AS state
-            FROM queen.log_partition_of_v1(u.pid) AS p
-            CROSS JOIN LATERAL (SELECT y.has_pauses FROM queen.queues AS y WHERE y.id = p.queue_id AND y.tenant_id = u.tenant OFFSET 0) AS q
-            CROSS JOIN LATERAL (
-                SELECT CASE WHEN NOT EXISTS (SELECT FROM queen.log_consumer_of_v1(p.id, u.grp))
-                            THEN (SELECT r.r_at FROM queen.log_subscription_record_v1(p.queue_id, u.grp) AS r) END OFFSET 0) AS b (start)
-            CROSS JOIN LATERAL queen.log_wait_state_v1(p, q.has_pauses, u.grp, b.start, u.first, u.last) AS s
-            OFFSET 0) AS k ON TRUE
+        LEFT JOIN LATERAL queen.log_consumer_of_v1(u.pid, u.grp) AS c ON TRUE
         OFFSET 0) AS x
     WHERE x.state IS NOT NULL;
 END

@@ -63,7 +63,7 @@ func (s *Service) check(ctx context.Context, due func(*wait) bool) (err error) {
 		}
 	})
 	for some := range slices.Chunk(slices.Collect(maps.Keys(states)), checkBatch) {
-		if err = s.ask(ctx, some, states); err != nil {
+		if err = s.ask(ctx, some, states, true); err != nil {
 			break
 		}
 	}
@@ -102,7 +102,7 @@ func (s *Service) checkItself(ctx context.Context, w *wait, periodic, last bool)
 	for size := named + sampleSize; result == "" && size > 0; {
 		states, passed := map[question]string{}, 0
 		s.registry.locked(func() { w.take(min(size, checkBatch), states) })
-		if err := s.askInTurn(ctx, states, last); err != nil {
+		if err := s.askInTurn(ctx, w, states, last); err != nil {
 			return "", err
 		}
 		s.registry.locked(func() {
@@ -123,7 +123,7 @@ func (s *Service) checkItself(ctx context.Context, w *wait, periodic, last bool)
 }
 
 // askInTurn keeps the waits that check themselves to two connections, and the small checks from queueing behind large ones.
-func (s *Service) askInTurn(ctx context.Context, states map[question]string, atOnce bool) error {
+func (s *Service) askInTurn(ctx context.Context, w *wait, states map[question]string, atOnce bool) error {
 	if turn := s.turns[min(len(states)/smallBatch, 1)]; !atOnce {
 		select {
 		case turn <- struct{}{}:
@@ -132,10 +132,11 @@ func (s *Service) askInTurn(ctx context.Context, states map[question]string, atO
 			return ctx.Err()
 		}
 	}
-	return s.admitted(ctx, func(ctx context.Context) error { return s.ask(ctx, slices.Collect(maps.Keys(states)), states) })
+	return s.admitted(ctx, func(ctx context.Context) error { return s.ask(ctx, slices.Collect(maps.Keys(states)), states, w.shares()) })
 }
 
-func (s *Service) ask(ctx context.Context, questions []question, states map[question]string) error {
+// ask adds the states of some ranges. single says that each is the only one of its wait.
+func (s *Service) ask(ctx context.Context, questions []question, states map[question]string, single bool) error {
 	var tenants, partitions []uuid.UUID
 	var groups []string
 	var froms, tos []int64
@@ -148,7 +149,8 @@ func (s *Service) ask(ctx context.Context, questions []question, states map[ques
 	rows, err := sqlcall.Rows[struct {
 		At    int
 		State string
-	}](ctx, sqlcall.ForAll(s.DB.DB), "check waits", `SELECT r_at, r_state FROM queen.log_wait_states_v1($1, $2, $3, $4, $5)`, tenants, groups, partitions, froms, tos)
+	}](ctx, sqlcall.ForAll(s.DB.DB), "check waits", `SELECT r_at, r_state FROM queen.log_wait_states_v1($1, $2, $3, $4, $5, $6)`,
+		tenants, groups, partitions, froms, tos, single)
 	for _, row := range rows {
 		states[questions[row.At]] = row.State
 	}
