@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/logging"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -71,7 +72,7 @@ func (c *Cache) advance(ctx context.Context, e *entry, gap int64) error {
 }
 
 // acquireReader limits the number of concurrent reads. A slot covers only one page, so that a large
-// partition does not delay the small ones.
+// partition does not delay the small ones. It stands in for an admission slot, whose holders may wait for these reads.
 func (c *Cache) acquireReader(ctx context.Context) (done func(), err error) {
 	select {
 	case c.readers <- struct{}{}:
@@ -169,14 +170,13 @@ func (p Partition) query(known position, window int) store.DedupQuery {
 	return store.DedupQuery{Tenant: p.Tenant, Queue: p.Queue, Partition: p.Partition, Known: known.id, Window: window, Verified: known.verified}
 }
 
-func (c *Cache) states(ctx context.Context, queries ...store.DedupQuery) ([]*store.DedupState, error) {
-	done, err := c.acquireReader(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	sent := c.now()
-	states, err := c.store.DedupStates(ctx, queries, slack, gapSmall)
+func (c *Cache) states(ctx context.Context, queries ...store.DedupQuery) (states []*store.DedupState, err error) {
+	var sent time.Time
+	err = sqlcall.Holding(ctx, c.acquireReader, func(ctx context.Context) error {
+		sent = c.now()
+		states, err = c.store.DedupStates(ctx, queries, slack, gapSmall)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -205,13 +205,12 @@ func (c *Cache) applyPage(ctx context.Context, e *entry, from position, page *st
 	c.charge(e, e.applyPage(&c.builders, from, page))
 }
 
-func (c *Cache) page(ctx context.Context, id uuid.UUID, after int64) (store.Sidecar, error) {
-	done, err := c.acquireReader(ctx)
-	if err != nil {
-		return store.Sidecar{}, err
-	}
-	defer done()
-	return c.store.SidecarPage(ctx, id, after, pageOffsets)
+func (c *Cache) page(ctx context.Context, id uuid.UUID, after int64) (page store.Sidecar, err error) {
+	err = sqlcall.Holding(ctx, c.acquireReader, func(ctx context.Context) error {
+		page, err = c.store.SidecarPage(ctx, id, after, pageOffsets)
+		return err
+	})
+	return page, err
 }
 
 // scan returns a Mark for a suppressed partition. It reads and compares the window without caching
@@ -302,11 +301,10 @@ func (c *Cache) confirm(ctx context.Context, id uuid.UUID, q *query) bool {
 	return true
 }
 
-func (c *Cache) suspects(ctx context.Context, id uuid.UUID, bases []int64) (store.Sidecar, error) {
-	done, err := c.acquireReader(ctx)
-	if err != nil {
-		return store.Sidecar{}, err
-	}
-	defer done()
-	return c.store.SidecarRows(ctx, id, bases)
+func (c *Cache) suspects(ctx context.Context, id uuid.UUID, bases []int64) (rows store.Sidecar, err error) {
+	err = sqlcall.Holding(ctx, c.acquireReader, func(ctx context.Context) error {
+		rows, err = c.store.SidecarRows(ctx, id, bases)
+		return err
+	})
+	return rows, err
 }

@@ -123,6 +123,13 @@ func (c Caller) Do(ctx context.Context, name string, call func(context.Context, 
 	if c.noTenant {
 		return fmt.Errorf("%s: %w", name, ErrNoTenant)
 	}
+	if acquire, ok := ctx.Value(slotKey{}).(Acquire); ok {
+		release, err := acquire(ctx)
+		if err != nil {
+			return fmt.Errorf("%s: %w: %s", name, pgdb.ErrExhausted, err.Error()) // every caller handles that error
+		}
+		defer release()
+	}
 	if c.queues != "" {
 		call = withQueues(c.queues, call)
 	}

@@ -59,45 +59,6 @@ func (c Caller) rowYielding(ctx context.Context, name, query string, args []any,
 	return err
 }
 
-type slotKey struct{}
-
-type slot struct {
-	acquire func(context.Context) (release func(), err error)
-	release func() // nil while the slot is not held
-}
-
-func (s *slot) leave() {
-	if s.release != nil {
-		s.release()
-		s.release = nil
-	}
-}
-
-// Holding runs call in a slot that it takes with acquire. Yielding calls give the slot up during their
-// pauses, so call must make them one at a time.
-func Holding(ctx context.Context, acquire func(context.Context) (release func(), err error), call func(context.Context) error) (err error) {
-	s := &slot{acquire: acquire}
-	if s.release, err = acquire(ctx); err != nil {
-		return err
-	}
-	defer s.leave()
-	return call(context.WithValue(ctx, slotKey{}, s))
-}
-
-// yield pauses without the slot of Holding, and reports whether another attempt can start before the deadline.
-func yield(ctx context.Context, pause time.Duration, deadline time.Time) bool {
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	s, _ := ctx.Value(slotKey{}).(*slot)
-	if s == nil || ctx.Err() != nil {
-		return lifecycle.Sleep(ctx, pause)
-	}
-	if s.leave(); lifecycle.Sleep(ctx, pause) {
-		s.release, _ = s.acquire(ctx) // the caller reports the lock instead
-	}
-	return s.release != nil
-}
-
 // RowWaiting is Row with a limit on each wait for a lock, in one transaction and one round trip.
 func (c Caller) RowWaiting(ctx context.Context, wait time.Duration, name, query string, args []any, dest ...any) error {
 	return MarkLocked(c.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {

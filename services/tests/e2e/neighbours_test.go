@@ -82,6 +82,57 @@ func TestStuckCallersLeaveRoomForOthers(t *testing.T) {
 	}
 }
 
+// TestSlowCallsCountInAdmission holds one statement in a trigger, and finds its slot in the metric of its class.
+func TestSlowCallsCountInAdmission(t *testing.T) {
+	t.Parallel()
+	tenant := tenantsRoute + "/0190a000-0000-7000-8000-000000000001"
+	for _, c := range []struct{ name, event, class, method, path, body string }{
+		{"configuring a queue", "INSERT ON queen.queues", "configure", "POST", "/api/v1/configure", `{"queue":"new"}`},
+		{"deleting a queue", "UPDATE OR DELETE ON queen.queues", "configure", "DELETE", "/api/v1/resources/queues/q", ""},
+		{"recording polls", "INSERT OR UPDATE ON queen.consumer_polls", "background", "GET", "/api/v1/pop/queue/q?consumerGroup=g", ""},
+		{"completing a suspension", "UPDATE ON queen.suspended_tenants", "maint", "POST", tenant + "/suspend", ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			b := harness.StartOne(t)
+			b.Configure(t, "q", `{}`)
+			b.DB.Exec(t, `CREATE TABLE public.gate AS SELECT FALSE AS open; GRANT SELECT ON public.gate TO PUBLIC;
+				CREATE FUNCTION public.hold() RETURNS trigger LANGUAGE plpgsql AS
+					'BEGIN WHILE NOT (SELECT open FROM public.gate) LOOP PERFORM pg_sleep(0.02); END LOOP; RETURN NULL; END';
+				CREATE TRIGGER hold AFTER `+c.event+` FOR EACH ROW EXECUTE FUNCTION public.hold()`)
+			var call sync.WaitGroup
+			defer call.Wait()
+			defer b.DB.Exec(t, `UPDATE public.gate SET open = TRUE`)
+			call.Go(func() { _, _ = b.ForLoad().Call(t.Context(), c.method, c.path, []byte(c.body)) })
+			harness.Eventually(t, time.Minute, "the statement is held", func() bool {
+				return harness.Value[bool](t, b.DB, `SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep')`)
+			})
+			require.Positive(t, b.Metric(t, `queen_admission_inflight{lane="`+c.class+`"}`))
+		})
+	}
+}
+
+func TestASuspensionWaitsForAnApplicationWithoutAConnection(t *testing.T) {
+	t.Parallel()
+	b, tenant := harness.StartOne(t), harness.Tenant()
+	app := connectAsApplication(t, b.DB, tenant)
+	_, err := app.Exec(t.Context(), `BEGIN; SELECT queen.send('q', '1')`)
+	require.NoError(t, err)
+	var suspension sync.WaitGroup
+	defer suspension.Wait()
+	suspension.Go(func() { _, _ = b.ForLoad().Call(t.Context(), "POST", tenantsRoute+"/"+tenant+"/suspend", nil) })
+	looks := map[time.Time]bool{}
+	harness.Eventually(t, time.Minute, "it has looked three times", func() bool {
+		for _, at := range harness.Value[[]time.Time](t, b.DB, `SELECT array_agg(query_start) FROM pg_stat_activity
+			WHERE datname = current_database() AND query ~ 'tenants_[a]wait_writers'`) {
+			looks[at] = true
+		}
+		return len(looks) >= 3
+	})
+	_, err = app.Exec(t.Context(), `COMMIT`)
+	require.NoError(t, err)
+}
+
 // TestCallersOfAnUncommittedQueueWaitWithoutASlot has more pushes and pops than the broker has connections.
 func TestCallersOfAnUncommittedQueueWaitWithoutASlot(t *testing.T) {
 	const callers = 24

@@ -128,17 +128,26 @@ BEGIN
 END
 $$;
 
+-- Returns those of some tenants for which no application has a transaction open.
+CREATE OR REPLACE FUNCTION queen.tenants_without_applications_v1(p_tenants UUID[])
+RETURNS UUID[]
+LANGUAGE sql
+AS $$
+    SELECT ARRAY(
+        SELECT u.id FROM unnest(p_tenants) AS u (id)
+        WHERE uuid_hash(u.id)::OID NOT IN (
+            SELECT l.objid FROM pg_catalog.pg_locks AS l JOIN pg_catalog.pg_database AS d ON d.oid = l.database
+            WHERE l.locktype = 'advisory' AND l.objsubid = 2 AND l.classid = 737004 AND d.datname = current_database()))
+$$;
+
 -- Waits up to p_wait_ms for the writers of all tenants in the state 'suspending'. It leaves out a tenant with an open
 -- transaction of an application, which would delay the others.
 CREATE OR REPLACE FUNCTION queen.tenants_complete_suspensions_v1(p_wait_ms INT)
 RETURNS VOID
 LANGUAGE sql
 AS $$
-    SELECT queen.tenants_await_writers_v1(ARRAY(
-        SELECT s.tenant_id FROM queen.suspended_tenants AS s
-        WHERE s.state = 'suspending' AND uuid_hash(s.tenant_id)::OID NOT IN (
-            SELECT l.objid FROM pg_catalog.pg_locks AS l JOIN pg_catalog.pg_database AS d ON d.oid = l.database
-            WHERE l.locktype = 'advisory' AND l.objsubid = 2 AND l.classid = 737004 AND d.datname = current_database())), p_wait_ms)
+    SELECT queen.tenants_await_writers_v1(
+        queen.tenants_without_applications_v1(ARRAY(SELECT s.tenant_id FROM queen.suspended_tenants AS s WHERE s.state = 'suspending')), p_wait_ms)
 $$;
 
 -- Returns why p_tenant is suspended, if it is, and the suspensions that an operator still has to finish: those of

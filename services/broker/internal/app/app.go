@@ -207,7 +207,7 @@ func (a *App) Run(ctx context.Context) error {
 		a.db.KeepWaiting(a.bufferIfAway)
 		a.keysDB.KeepWaiting(a.bufferIfAway)
 	}
-	g.Add(lifecycle.Component{Name: "backlog", Run: a.core.Backlog.Run})
+	g.Add(lifecycle.Component{Name: "backlog", Run: a.core.Admitted(a.core.Backlog.Run)})
 	g.Add(lifecycle.Component{Name: "scrape", Run: a.scrape.Run})
 	g.Add(lifecycle.Component{Name: "authentication", Start: a.auth.Start, Run: a.auth.Run})
 	g.Add(a.onDatabase().Component("engine", a.buffering))
@@ -242,15 +242,15 @@ func (a *App) onDatabase() *lifecycle.Group {
 	// The collector stops after every component that it counts.
 	g.Add(lifecycle.Component{Name: "metrics", Run: a.collector.Run})
 	g.Add(lifecycle.Component{Name: "polling groups", Run: lifecycle.Loop{
-		Name: "polling groups", Interval: deliver.ConsumersFlushInterval, Log: a.log, RunOnce: a.core.Pops.Consumers.Flush,
+		Name: "polling groups", Interval: deliver.ConsumersFlushInterval, Log: a.log, RunOnce: a.core.Admitted(a.core.Pops.Consumers.Flush),
 	}.Run})
 	g.Add(lifecycle.Component{Name: "rates", Run: a.newRates().Run})
 	g.Add(a.core.Mesh.Component(&a.core.Announcer.Local))
-	g.Add(lifecycle.Component{Name: "hot list", Run: a.core.HotList.Run})
+	g.Add(lifecycle.Component{Name: "hot list", Run: a.core.Admitted(a.core.HotList.Run)})
 	g.Add(lifecycle.Component{Name: "pops", Run: a.core.Pops.Run})
-	g.Add(lifecycle.Component{Name: "poller", Run: a.poll})
+	g.Add(lifecycle.Component{Name: "poller", Run: a.core.Admitted(a.poll)})
 	if s := a.spool; s != nil {
-		g.Add(lifecycle.Component{Name: "spool drain", Run: s.Run, Stop: s.Flush})
+		g.Add(lifecycle.Component{Name: "spool drain", Run: a.core.Admitted(s.Run), Stop: s.Flush})
 	}
 	g.Add(a.ephemeral.Component())
 	a.addForwarding(g)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/google/uuid"
+
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
@@ -155,7 +157,10 @@ func (c *Core) buildPops() {
 func (c *Core) buildGate() {
 	cfg := c.Config
 	c.Gate = &entry.Gate{
-		TenantsConnect: cfg.Security.TenantClaim != "", Connected: c.Connected.Load, Suspensions: c.Suspensions, HasSQS: c.Store.TenantHasSQS,
+		TenantsConnect: cfg.Security.TenantClaim != "", Connected: c.Connected.Load, Suspensions: c.Suspensions,
+		HasSQS: func(ctx context.Context, tenant uuid.UUID) (bool, error) {
+			return c.Store.TenantHasSQS(c.Admission.Admitting(ctx, limits.ClassSQS), tenant)
+		},
 		Slots: entry.NewSlots(c.AdmitMaintenance), DigestKeys: entry.NewDigestKeys(cfg.Encryption), QueuesOf: c.queuesOf,
 		Memory: limits.NewMemory(limits.MemoryConfig{
 			MaxBodyBytes: cfg.Server.MaxBodyBytes, MaxInflightBytes: cfg.Server.MaxInflightBytes, MaxItemBytes: cfg.ItemBytes(),

@@ -96,6 +96,11 @@ func (c *Core) AdmitMaintenance(ctx context.Context) (release func(), err error)
 	return c.Admission.Acquire(ctx, limits.ClassMaint)
 }
 
+// Admitted returns background work whose database calls each take an admission slot.
+func (c *Core) Admitted(run func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error { return run(c.Admission.Admitting(ctx, limits.ClassBackground)) }
+}
+
 // Finder returns what finds out whether a push without a response was stored.
 func (c *Core) Finder() produce.Finder {
 	return produce.Finder{DB: c.DB.DB, Store: c.Store, Reader: c.Reader}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/internal/logging"
@@ -250,7 +251,7 @@ func (s *Service) returnLeases(batch []*leaseWaiter) {
 	for _, w := range batch {
 		leases[w.In.id] = w.In.cursors
 	}
-	ctx, cancel := context.WithTimeoutCause(context.Background(), recheckTimeout, pgdb.ErrAbandoned)
+	ctx, cancel := context.WithTimeoutCause(s.Admission.Admitting(context.Background(), limits.ClassBackground), recheckTimeout, pgdb.ErrAbandoned)
 	defer cancel()
 	err := dbcall.RetryRead(ctx, time.Now().Add(claimTimeout), func(ctx context.Context) error {
 		returned, err := s.Store.ReturnLeases(ctx, leases)

@@ -63,6 +63,11 @@ func InSlot[T any](ctx context.Context, s *Slots, verb string, call func(context
 	return result, err
 }
 
+// Admitting returns a context in which each database call takes a slot of its own (sqlcall.Admitting).
+func (s *Slots) Admitting(ctx context.Context, verb string) context.Context {
+	return sqlcall.Admitting(ctx, func(ctx context.Context) (func(), error) { return s.acquire(ctx, verb) })
+}
+
 func (s *Slots) acquire(ctx context.Context, verb string) (func(), error) {
 	if err := s.free.Acquire(ctx, verb); err != nil {
 		return nil, fmt.Errorf("%w: %w", pgdb.ErrExhausted, err)

@@ -92,7 +92,7 @@ type Deps struct {
 	Store    Store
 	Settings *queues.Settings
 	Waker    Waker
-	// Admit acquires an admission slot for one page of a rescan. If it is nil, no slot is needed.
+	// Admit acquires an admission slot for one page of a rescan, or for a queue's settings. If it is nil, no slot is needed.
 	Admit  func(ctx context.Context) (release func(), err error)
 	Meter  metric.Meter
 	Logger *slog.Logger

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/lifecycle"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/wakeup"
 )
@@ -73,12 +74,11 @@ func (l *List) withoutDrained(ctx context.Context, due []*ring) (left []*ring) {
 }
 
 func (l *List) pendingRings(ctx context.Context, rings []*ring) (positions []int, err error) {
-	release, err := l.admit(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	return l.deps.Store.PendingRings(ctx, keysOf(rings), smallQueue)
+	err = sqlcall.Holding(ctx, l.admit, func(ctx context.Context) error {
+		positions, err = l.deps.Store.PendingRings(ctx, keysOf(rings), smallQueue)
+		return err
+	})
+	return positions, err
 }
 
 func keysOf(rings []*ring) []store.HotlistRing {

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/internal/lifecycle"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
 )
 
@@ -242,14 +243,13 @@ func (w *rescanState) resumeAfter(after uuid.UUID) {
 }
 
 // page reads one page while holding an admission slot.
-func (r *ring) page(ctx context.Context, after uuid.UUID, ahead time.Duration) ([]store.PartitionRef, store.Waits, error) {
+func (r *ring) page(ctx context.Context, after uuid.UUID, ahead time.Duration) (refs []store.PartitionRef, waits store.Waits, err error) {
 	l := r.queue.list
-	release, err := l.admit(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer release()
-	return l.deps.Store.HotlistRescan(ctx, r.key(), after, l.limits.page, ahead)
+	err = sqlcall.Holding(ctx, l.admit, func(ctx context.Context) error {
+		refs, waits, err = l.deps.Store.HotlistRescan(ctx, r.key(), after, l.limits.page, ahead)
+		return err
+	})
+	return refs, waits, err
 }
 
 func (l *List) admit(ctx context.Context) (release func(), err error) {

@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // deferral holds the queue options that hide messages for a time. It is immutable.
@@ -96,7 +97,7 @@ func (q *queue) refresh(ctx context.Context) error {
 	if was.read != 0 && now < was.expires {
 		return nil
 	}
-	s, err := l.deps.Settings.Get(ctx, q.tenant, q.queue)
+	s, err := l.deps.Settings.Get(sqlcall.Admitting(ctx, l.admit), q.tenant, q.queue)
 	if err != nil {
 		return err
 	}

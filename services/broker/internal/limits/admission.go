@@ -11,6 +11,7 @@ import (
 
 	"github.com/queenmq/queen/services/internal/meters"
 	"github.com/queenmq/queen/services/internal/shares"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // ErrOverloaded means that a request got no slot within the limits. The request had no effect, so
@@ -61,6 +62,11 @@ func NewAdmission(cfg AdmissionConfig, meter metric.Meter) *Admission {
 // ends first.
 func (g *Admission) Acquire(ctx context.Context, c Class) (release func(), err error) {
 	return g.acquire(ctx, c, true)
+}
+
+// Admitting returns a context in which each database call takes a slot of the class (sqlcall.Admitting).
+func (g *Admission) Admitting(ctx context.Context, c Class) context.Context {
+	return sqlcall.Admitting(ctx, func(ctx context.Context) (func(), error) { return g.Acquire(ctx, c) })
 }
 
 // AcquirePop is Acquire for a pop. The pops of one queue leave slots to the others, because they all wait if it is locked.

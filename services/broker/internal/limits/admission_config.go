@@ -10,7 +10,8 @@ type Class int
 
 // The classes, in the order in which they get a free slot. A round is a transaction that pushes, acks and claims share.
 // Otherwise finishing work comes before delivering work, which comes before accepting more. Each feature has a class of
-// its own, so that its callers cannot take the slots of ordinary messages. Maint is background work and management.
+// its own, so that its callers cannot take the slots of ordinary messages. Background is the broker's own polls and loops,
+// Configure is reading and changing the options of queues and webhooks, and Maint is other management and the rescans of the hot list.
 const (
 	ClassRound Class = iota
 	ClassAck
@@ -21,13 +22,15 @@ const (
 	ClassSQS
 	ClassDelayed
 	ClassWait
+	ClassBackground
+	ClassConfigure
 	ClassMaint
 	classes
 )
 
 // String returns the name of the class in metrics and logs.
 func (c Class) String() string {
-	return [classes]string{"round", "ack", "pop", "push", "transaction", "stream", "sqs", "delayed", "wait", "maint"}[c]
+	return [classes]string{"round", "ack", "pop", "push", "transaction", "stream", "sqs", "delayed", "wait", "background", "configure", "maint"}[c]
 }
 
 // AdmissionConfig says how many write transactions run at once, and how many requests wait.
@@ -46,7 +49,8 @@ type AdmissionConfig struct {
 const MaxWaitDefault = 10 * time.Second
 
 const (
-	// poolReserve is the number of pooled connections that pushes, pops and acks leave to health checks, settings and listings.
+	// poolReserve is the number of pooled connections for what must go on while every slot is taken: health checks,
+	// metrics, the leases of brokers, the reads of settings and suspensions, and the dedup cache's four readers.
 	poolReserve = 8
 	// maxSlots applies to a large pool. More concurrent transactions only wait for each other in the database.
 	maxSlots = 128

@@ -7,7 +7,7 @@
 //
 // # Admission: slots
 //
-// Each transaction on the hot path holds one slot, which it takes before its connection. While slots
+// Each database call holds one slot, which it takes before its connection; poolReserve names the exceptions. While slots
 // are free, rounds, acks, pops and pushes may each take up to two thirds of them, and a feature half of those
 // that the others leave. Otherwise requests wait in one FIFO queue per class. A freed slot goes to the first
 // waiting class that holds less than its share. If there is none, the classes take turns in proportion to their shares, so that none

@@ -66,6 +66,18 @@ func TestCallsForASmallQueueReadNothingOfALargeNeighbour(t *testing.T) {
 	}
 }
 
+func TestAWaitForAQueueReadsOneRowForEachRangeThatWasPassed(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	const ranges = 500
+	b.Exec(`WITH q AS (INSERT INTO queen.queues (name) VALUES ('q') RETURNING id),
+		p AS (INSERT INTO queen.log_partitions (queue_id, name, last_offset) SELECT id, generate_series(1, $1), 0 FROM q RETURNING id)
+		INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) SELECT id, 'g', 0 FROM p`, ranges)
+	b.Exec(`CREATE TABLE public.asked AS SELECT array_agg($1::uuid) AS tenants, array_agg('g'::text) AS groups, array_agg(id) AS pids,
+		array_agg(0::bigint) AS offsets FROM queen.log_partitions`, store.DefaultTenant())
+	require.EqualValues(t, ranges+1, b.allRowsRead(`log_wait_states_v1(tenants, groups, pids, offsets, offsets, FALSE) FROM public.asked`))
+}
+
 // buffersOf returns how many buffers the second run of a call uses, with the generic plans that a session may choose
 // after it has served a large queue. Its changes are undone.
 func (b *bench) buffersOf(call string) int64 {

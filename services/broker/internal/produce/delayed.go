@@ -80,7 +80,7 @@ func (r *pushRequest) stage(ctx context.Context, deadline time.Time) error {
 		r.record(&r.results[d.Item], &outcome)
 	}
 	if err == nil {
-		r.recordRepeats(pgdb.Until(ctx, deadline), repeats)
+		r.recordRepeats(r.Admission.Admitting(pgdb.Until(ctx, deadline), limits.ClassDelayed), repeats)
 	}
 	return err
 }

@@ -220,6 +220,7 @@ func partsOf(from peers.Origin, call *peers.Push) []Part {
 // (invariant forwarded-pushes). If the database cannot tell, they fail as unsure, and a spool can resolve them later.
 func (r *Router) resolve(ctx context.Context, lost Attempt, deadline time.Time, parts []Part) {
 	_, err, _ := r.revoking.Do(strconv.FormatInt(lost.Fence, 10), func() (any, error) {
+		ctx := r.Fuser.Admission.Admitting(ctx, limits.ClassBackground)
 		return nil, dbcall.RetryRead(ctx, deadline, func(ctx context.Context) error { return r.Fuser.Finder.Revoke(ctx, lost.Fence) })
 	})
 	for i := range parts {

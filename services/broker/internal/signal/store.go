@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/queenmq/queen/services/internal/pgdb"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 const (
@@ -27,7 +28,7 @@ func (db DB) Changes(ctx context.Context, q Question) (changes []Change, err err
 	if q.Waits {
 		query += waitsQuery
 	}
-	err = db.Pool.Do(ctx, "poll for changes", func(ctx context.Context, conn *pgx.Conn) error {
+	err = sqlcall.ForAll(db.Pool).Do(ctx, "poll for changes", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, query, q.Window, ids, offsets, q.Names)
 		if err != nil {
 			return err

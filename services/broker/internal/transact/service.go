@@ -170,7 +170,8 @@ func acksOf(req *wire.TxRequest, reason string) (acks []wire.AckItem) {
 
 // execute plans a transaction, takes an admission slot and commits it.
 func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest, r *kvTimerOps) (wire.TxResponse, error) {
-	t, err := s.plan(ctx, tenant, producerSub, req, r)
+	preparing := s.Admission.Admitting(ctx, limits.ClassTransaction)
+	t, err := s.plan(preparing, tenant, producerSub, req, r)
 	if err != nil {
 		return wire.TxResponse{}, err
 	}
@@ -183,10 +184,10 @@ func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub str
 	for i := range acked {
 		acked[i] = t.tx.Acks[i].PartitionID
 	}
-	if err := t.pushes.Admit(ctx, acked...); err != nil {
+	if err := t.pushes.Admit(preparing, acked...); err != nil {
 		return wire.TxResponse{}, err
 	}
-	if err := t.pack(ctx, false); err != nil {
+	if err := t.pack(preparing, false); err != nil {
 		return s.decline(err)
 	}
 	if err := t.pushes.SetWatermarks(ctx); err != nil {

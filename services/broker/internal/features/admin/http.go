@@ -26,7 +26,8 @@ func Build(c *core.Core, api *httpapi.API, sp *spool.Spool) *Service {
 		Mover: settle.NewReplayer(c.Config.Engine.PushDeadline, settle.ReplayDeps{
 			Store: settle.ReplayDatabase{Store: c.Store, DB: c.DB.DB}, Packer: c.Packer, Settings: c.Settings, IDs: c.IDs, Announcer: c.Announcer, Counters: c.Counters,
 		}),
-		Announcer: c.Announcer, GroupListener: c.Announcer, Slots: c.Gate.Slots, FlushPolls: c.Pops.Consumers.Flush, Logger: c.Logger,
+		Announcer: c.Announcer, GroupListener: c.Announcer, Slots: c.Gate.Slots, Admission: c.Admission,
+		FlushPolls: c.Pops.Consumers.Flush, Logger: c.Logger,
 	})
 	(&Routes{
 		API: api, Admin: s, Store: db, DeadLetters: db, GroupList: groups, Heads: heads, Modes: c.Modes, Switches: c.Quotas,

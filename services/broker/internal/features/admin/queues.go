@@ -8,6 +8,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/internal/wire"
 )
@@ -30,7 +31,7 @@ func (s *Service) Configure(ctx context.Context, call *entry.Call, req queues.Co
 	if err != nil {
 		return nil, nil, err
 	}
-	doc, err := s.deps.Queues.Configure(ctx, call.Tenant, req.Queue, req.Options, req.Merge)
+	doc, err := s.deps.Queues.Configure(s.deps.Admission.Admitting(ctx, limits.ClassConfigure), call.Tenant, req.Queue, req.Options, req.Merge)
 	if err != nil {
 		return nil, nil, dbcall.Failed("configure", err)
 	}
@@ -56,7 +57,7 @@ func (s *Service) EndEncryption(ctx context.Context, call *entry.Call, queue str
 	if _, err := enter(call, entry.EndEncryption, Scope{Queue: queue}); err != nil {
 		return nil, err
 	}
-	doc, err := s.deps.Queues.EndEncryption(ctx, call.Tenant, queue)
+	doc, err := s.deps.Queues.EndEncryption(s.deps.Admission.Admitting(ctx, limits.ClassConfigure), call.Tenant, queue)
 	if err != nil {
 		return nil, dbcall.Failed("end of encryption", err)
 	}
@@ -69,6 +70,7 @@ func (s *Service) DeleteQueue(ctx context.Context, call *entry.Call, queue strin
 	if _, err := enter(call, entry.Delete, Scope{Queue: queue}); err != nil {
 		return nil, err
 	}
+	ctx = s.deps.Admission.Admitting(ctx, limits.ClassConfigure)
 	if s.deps.FlushPolls != nil {
 		_ = s.deps.FlushPolls(ctx) // a failure, as on a full disk, only leaves out consumers that began in the last second
 	}

@@ -45,6 +45,8 @@ type Deps struct {
 	Announcer     Announcer
 	GroupListener GroupListener
 	Slots         *entry.Slots
+	// Admission serves the calls that applications make as they start, which must not wait for a management slot.
+	Admission *limits.Admission
 	// FlushPolls writes the pops that this broker has seen since its last write. It may be nil.
 	FlushPolls func(ctx context.Context) error
 	Logger     *slog.Logger

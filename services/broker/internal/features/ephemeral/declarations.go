@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/wire"
 )
 
@@ -208,7 +209,7 @@ func (s *Service) deleteHere(ctx context.Context, key memqueue.Key) (r reply, er
 // changes end in the same state everywhere.
 func (s *Service) refresh(ctx context.Context, key memqueue.Key) error {
 	return s.exclusively(ctx, func(ctx context.Context) error {
-		options, err := s.database().EphemeralOptions(ctx, key.Tenant, key.Queue)
+		options, err := s.database().EphemeralOptions(s.Admission.Admitting(ctx, limits.ClassConfigure), key.Tenant, key.Queue)
 		if err != nil || options == nil {
 			return err
 		}

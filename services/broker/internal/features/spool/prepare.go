@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/internal/dedup"
 	"github.com/queenmq/queen/services/internal/envelope"
@@ -113,7 +114,7 @@ const errNoKey = writeError("the queue may encrypt its payloads, and this broker
 // findSecret reports for each part whether its queue encrypts, and fails those parts if the broker has no key. While the
 // database cannot say, such a broker takes every queue to encrypt if any was known to.
 func (s *Spool) findSecret(ctx context.Context, parts []produce.Part, reachable bool) []bool {
-	ctx, cancel := context.WithTimeout(ctx, windowWait)
+	ctx, cancel := context.WithTimeout(s.Admission.Admitting(ctx, limits.ClassPush), windowWait)
 	defer cancel()
 	keyless, anyEncrypts, read := s.Keys.Current() == nil, s.KeyWatch.Keyless(), s.Settings.Get
 	if anyEncrypts {
@@ -190,7 +191,7 @@ func (s *Spool) markRepeats(ctx context.Context, parts []produce.Part) (marked [
 	if s.Away() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, windowWait)
+	ctx, cancel := context.WithTimeout(s.Admission.Admitting(ctx, limits.ClassPush), windowWait)
 	defer cancel()
 	for i := range parts {
 		repeats := repeatsOf(&parts[i])

@@ -21,9 +21,9 @@ func (s *Service) Run(ctx context.Context) error {
 	var g errgroup.Group
 	for _, loop := range []lifecycle.Loop{
 		{Name: "SQS move tasks", Interval: time.Millisecond, RunOnce: s.runTask},
-		{Name: "SQS deduplication ids", Interval: expireEvery, RunOnce: s.expireDedup},
-		{Name: "SQS retention periods", Interval: expireEvery, RunOnce: (&expiry{db: sqlcall.ForAll(s.DB.DB)}).run},
-		{Name: "SQS counts", Interval: expireEvery, RunOnce: s.mergeCounts},
+		{Name: "SQS deduplication ids", Interval: expireEvery, RunOnce: s.Admitted(s.expireDedup)},
+		{Name: "SQS retention periods", Interval: expireEvery, RunOnce: s.Admitted((&expiry{db: sqlcall.ForAll(s.DB.DB)}).run)},
+		{Name: "SQS counts", Interval: expireEvery, RunOnce: s.Admitted(s.mergeCounts)},
 	} {
 		loop.Log = s.Logger
 		g.Go(func() error { return loop.Run(ctx) })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/wakeup"
 )
@@ -145,7 +146,7 @@ func (s *Service) MoveTasks(ctx context.Context, call *entry.Call, sourceARN str
 func (s *Service) runTask(ctx context.Context) (err error) {
 	var task *StoredTask
 	if !s.Modes.PushMaintenance() && !s.Modes.PopMaintenance() {
-		if task, err = s.database().SQSBeginStep(ctx); err != nil && !dbcall.Outage(err) {
+		if task, err = s.database().SQSBeginStep(s.Admission.Admitting(ctx, limits.ClassBackground)); err != nil && !dbcall.Outage(err) {
 			return err
 		}
 	}
@@ -187,5 +188,5 @@ func (q *queue) step(ctx context.Context, task *StoredTask) error {
 	if task.Rate != nil {
 		pause = time.Second - time.Since(began)
 	}
-	return q.database().SQSEndStep(ctx, task, more, pause)
+	return q.database().SQSEndStep(q.Admission.Admitting(ctx, limits.ClassBackground), task, more, pause)
 }

@@ -43,7 +43,8 @@ func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub strin
 			return resp, limits.ErrOverloaded
 		}
 		if !out.Purged.Empty() {
-			s.Acks.Late.Read(ctx, c.until, []settle.PurgedIDs{{Lease: c.lease(), Offsets: out.Purged}}, func(_ int, ids *store.OldIDs, failure error) {
+			wanted := []settle.PurgedIDs{{Lease: c.lease(), Offsets: out.Purged}}
+			s.Acks.Late.Read(s.Admission.Admitting(ctx, limits.ClassStream), c.until, wanted, func(_ int, ids *store.OldIDs, failure error) {
 				c.request.Ack.Old, err = ids, failure
 			})
 			if err != nil {
@@ -114,14 +115,15 @@ func storeCycle(tenant uuid.UUID, req *CycleRequest) store.Cycle {
 // commit packs the sink messages that are not known to be duplicates, and submits the cycle. It retries
 // errors after which nothing was written.
 func (c *cycle) commit(ctx context.Context) (out store.CycleResult, err error) {
-	batch, err := c.sinks.newBatch(ctx)
+	preparing := c.Admission.Admitting(ctx, limits.ClassStream)
+	batch, err := c.sinks.newBatch(preparing)
 	if err != nil {
 		return out, c.failure(err)
 	}
-	if err := batch.Admit(ctx, c.request.PartitionID); err != nil {
+	if err := batch.Admit(preparing, c.request.PartitionID); err != nil {
 		return out, err
 	}
-	if err := batch.Pack(ctx, false); err != nil {
+	if err := batch.Pack(preparing, false); err != nil {
 		return out, err
 	}
 	if err := batch.SetWatermarks(ctx); err != nil {

@@ -4,7 +4,6 @@ import (
 	"net/http"
 
 	"github.com/google/uuid"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/entry"
@@ -15,7 +14,7 @@ import (
 
 // Build adds the routes.
 func Build(c *core.Core, api *httpapi.API) {
-	(&Routes{API: api, Tenants: &Service{Core: c, slots: semaphore.NewWeighted(entry.ManagementSlots)}}).Register()
+	(&Routes{API: api, Tenants: &Service{Core: c}}).Register()
 }
 
 // Routes serves the operator's routes for tenants.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
@@ -27,11 +26,7 @@ const keyTarget = "target_tenant"
 var States = []string{"active", "suspending", "suspended", "erasing", "erased"}
 
 // Service is safe for concurrent use.
-type Service struct {
-	*core.Core
-	// slots bounds the connections that wait for writers or erase. The management slots stay free for dashboards.
-	slots *semaphore.Weighted
-}
+type Service struct{ *core.Core }
 
 // Page returns a page of tenants.
 func (s *Service) Page(ctx context.Context, call *entry.Call, f TenantFilter) (json.RawMessage, error) {
@@ -141,12 +136,8 @@ func (s *Service) describeSuspended(ctx context.Context, tenant uuid.UUID) (json
 }
 
 func (s *Service) awaitWriters(ctx context.Context, tenant uuid.UUID) error {
-	deadline := time.Now().Add(min(maxWritersWait, time.Duration(s.Config.Postgres.StatementTimeout)*time.Millisecond/2))
-	if err := s.slots.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer s.slots.Release(1)
-	return s.Store.AwaitWriters(ctx, []uuid.UUID{tenant}, time.Until(deadline))
+	wait := min(maxWritersWait, time.Duration(s.Config.Postgres.StatementTimeout)*time.Millisecond/2)
+	return s.Store.AwaitWriters(s.Gate.Slots.Admitting(ctx, "await writers"), []uuid.UUID{tenant}, wait)
 }
 
 // Resume makes a tenant active and returns it. force allows that for one that lives in another cell.
@@ -200,10 +191,7 @@ func (s *Service) Erase(ctx context.Context, call *entry.Call, tenant uuid.UUID)
 
 // eraseSome returns no error, because the erasure is recorded and a maintainer repeats a failed step.
 func (s *Service) eraseSome(ctx context.Context, tenant uuid.UUID) {
-	if !s.slots.TryAcquire(1) {
-		return
-	}
-	defer s.slots.Release(1)
+	ctx = s.Gate.Slots.Admitting(ctx, "erasure step")
 	for total, began := int64(0), time.Now(); total < requestRows && time.Since(began) < requestTime; {
 		rows, err := s.database().ErasureStep(ctx, tenant, stepRows)
 		if err != nil && !errors.Is(err, sqlcall.ErrLocked) {

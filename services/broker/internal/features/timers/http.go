@@ -20,8 +20,8 @@ import (
 // Build returns the Service and adds the routes of timers and schedules.
 func Build(c *core.Core, api *httpapi.API) *Service {
 	s := New(Deps{
-		Store: Database{c.KeysDB.DB}, Edge: NewEdge(c.Config.Timers, c.Quotas, produce.NewIDs()), Settings: c.Settings, Quota: c.Quotas,
-		Announcer: c.Announcer, Meter: c.Meter("timers"),
+		Store: Database{c.KeysDB.DB}, Edge: NewEdge(c.Config.Timers, c.Quotas, produce.NewIDs()), Settings: c.Settings, Admission: c.Admission,
+		Quota: c.Quotas, Announcer: c.Announcer, Meter: c.Meter("timers"),
 	})
 	(&Routes{API: api, Timers: s, Schedules: &Schedules{c}, Store: Database{c.DB.DB}}).Register()
 	return s

@@ -92,7 +92,7 @@ func (s *Schedules) write(ctx context.Context, tenant uuid.UUID, v validated, cr
 	from, exact := time.Now().Add(-clockMargin), false
 	for {
 		row := v.ScheduleRecord
-		if key := s.Settings.Key(ctx, tenant, row.Queue, exact); key != nil {
+		if key := s.Settings.Key(s.Admission.Admitting(ctx, limits.ClassConfigure), tenant, row.Queue, exact); key != nil {
 			row.Payload, row.Sealed = key.Seal(nil, row.Payload), true
 		}
 		if v.expression != nil {

@@ -44,7 +44,8 @@ type Announcer interface {
 type Deps struct {
 	Store     Store
 	Edge      *Edge
-	Settings  *queues.Settings // nil disables encryption
+	Settings  *queues.Settings  // nil disables encryption
+	Admission *limits.Admission // for the reads of Settings
 	Quota     Quota
 	Announcer Announcer
 	Meter     metric.Meter
@@ -114,7 +115,7 @@ func (s *Service) apply(ctx context.Context, tenant uuid.UUID, producerSub strin
 
 // submit encrypts the payloads that need it and calls the database.
 func (s *Service) submit(ctx context.Context, tenant uuid.UUID, producerSub string, p *Prepared, exact bool) (store.TimersApplied, error) {
-	ops, err := p.Sealed(ctx, s.Settings, tenant, exact)
+	ops, err := p.Sealed(s.Admission.Admitting(ctx, limits.ClassConfigure), s.Settings, tenant, exact)
 	if err != nil {
 		return store.TimersApplied{}, err
 	}

@@ -132,7 +132,9 @@ func (s *Service) askInTurn(ctx context.Context, w *wait, states map[question]st
 			return ctx.Err()
 		}
 	}
-	return s.admitted(ctx, func(ctx context.Context) error { return s.ask(ctx, slices.Collect(maps.Keys(states)), states, w.shares()) })
+	return s.admitted(ctx, func(ctx context.Context) error {
+		return s.ask(ctx, slices.Collect(maps.Keys(states)), states, w.shares())
+	})
 }
 
 // ask adds the states of some ranges. single says that each is the only one of its wait.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/internal/lifecycle"
 	"github.com/queenmq/queen/services/internal/logging"
 	"github.com/queenmq/queen/services/internal/pgdb"
@@ -153,7 +154,7 @@ const knownAfter = syncEvery + 250*time.Millisecond
 // Changed tells the brokers about a committed change of a webhook, and returns when they have read it, or
 // after knownAfter. Requests that begin after the response to a PUT therefore have its URL and secret.
 func (s *Service) Changed(ctx context.Context) {
-	ctx, cancel := context.WithTimeoutCause(ctx, knownAfter, pgdb.ErrAbandoned)
+	ctx, cancel := context.WithTimeoutCause(s.deps.Admission.Admitting(ctx, limits.ClassConfigure), knownAfter, pgdb.ErrAbandoned)
 	defer cancel()
 	// Before the first webhook, brokers have no leases that could show what they have read.
 	first := len(s.directory.Load().groups) == 0
