@@ -125,6 +125,25 @@ func TestAWaitForALargeQueueMissesNothingBeforeItsTimeout(t *testing.T) {
 	}
 }
 
+func TestAWaitForSeveralPartitionsTellsHowTheyWerePassed(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t)
+	for i, act := range []func(operator){
+		func(o operator) { o.do("", "seek", `{"toEnd":true}`) },
+		func(o operator) { b.DeleteQueue(t, o.queue) },
+		func(o operator) { // a subscription that starts after the messages, before it has cursors
+			b.DB.Exec(t, `INSERT INTO queen.consumer_groups_metadata (tenant_id, queue_id, consumer_group, subscription_mode, subscription_timestamp)
+				SELECT tenant_id, id, 'g', 'new', now() FROM queen.queues WHERE name = $1`, o.queue)
+		},
+	} {
+		o := operator{t, b, fmt.Sprint("q", i), "g"}
+		o.fillShare("p", 20)
+		state := o.beginWait(b, wholeQueue)
+		act(o)
+		require.Equal(t, "skipped", state(), i)
+	}
+}
+
 func TestAWaitLooksOnceMoreBeforeItReportsATimeout(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)

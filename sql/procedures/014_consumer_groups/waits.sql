@@ -99,8 +99,8 @@ $$;
 -- Returns the states of ranges that log_wait_begin_v2 has returned, with their positions from 0. It leaves out those
 -- without one. The messages of a partition or a queue that was deleted are skipped.
 --
--- A range that its cursor has passed costs one lookup, so checking a queue is much faster than any way of passing it. Only with
--- p_single is the partition of a single offset read then, because it may be a replay for another group. A wait for a queue ignores those.
+-- With p_single, each range is a wait of its own, and one of a single offset is skipped if that is a replay for another group.
+-- Otherwise all belong to one wait for a queue, and a range that its cursor has passed costs one lookup.
 CREATE OR REPLACE FUNCTION queen.log_wait_states_v1(
     p_tenants UUID[], p_groups TEXT[], p_pids UUID[], p_froms BIGINT[], p_tos BIGINT[], p_single BOOLEAN DEFAULT TRUE)
 RETURNS TABLE (r_at INTEGER, r_state TEXT)
@@ -109,19 +109,29 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET jit = off
 AS $$
+DECLARE
+    v_start TIMESTAMPTZ;
 BEGIN
+    IF NOT p_single THEN
+        SELECT r.r_at INTO v_start
+        FROM (SELECT p.queue_id FROM unnest(p_pids) AS u (pid) CROSS JOIN LATERAL queen.log_partition_of_v1(u.pid) AS p LIMIT 1) AS q
+        CROSS JOIN LATERAL queen.log_subscription_record_v1(q.queue_id, p_groups[1]) AS r;
+    END IF;
     RETURN QUERY
     SELECT x.at, x.state
     FROM (
         SELECT (u.ord - 1)::int AS at, CASE
-            WHEN c.committed >= u.last AND NOT (p_single AND u.first = u.last) THEN (SELECT s.r_state FROM queen.log_wait_passed_v1(c.gaps, c.skipped, u.first, u.last) AS s)
+            WHEN c.committed >= u.last AND NOT (p_single AND u.first = u.last)
+            THEN (SELECT s.r_state FROM queen.log_wait_passed_v1(c.gaps, c.skipped, u.first, u.last) AS s)
             ELSE (
                 SELECT CASE WHEN count(*) > 0 THEN min(s.r_state) ELSE 'skipped' END
                 FROM queen.log_partition_of_v1(u.pid) AS p
                 -- In this form the tenant is no index condition, which would read all of its queues.
                 CROSS JOIN LATERAL (SELECT y.has_pauses FROM queen.queues AS y WHERE y.id = p.queue_id AND (y.tenant_id = u.tenant) IS TRUE OFFSET 0) AS q
                 CROSS JOIN LATERAL (
-                    SELECT CASE WHEN c.committed IS NULL THEN (SELECT r.r_at FROM queen.log_subscription_record_v1(p.queue_id, u.grp) AS r) END OFFSET 0) AS b (start)
+                    SELECT CASE WHEN p_single AND c.committed IS NULL THEN (SELECT r.r_at FROM queen.log_subscription_record_v1(p.queue_id, u.grp) AS r)
+                                ELSE v_start END
+                    OFFSET 0) AS b (start)
                 CROSS JOIN LATERAL queen.log_wait_state_v1(p, q.has_pauses, u.grp, b.start, u.first, u.last) AS s) END AS state
         FROM unnest(p_tenants, p_groups, p_pids, p_froms, p_tos) WITH ORDINALITY AS u (tenant, grp, pid, first, last, ord)
         LEFT JOIN LATERAL queen.log_consumer_of_v1(u.pid, u.grp) AS c ON TRUE
