@@ -130,7 +130,7 @@ BEGIN
 
     r_pids := p_pids;
     FOREACH i IN ARRAY v_missing LOOP
-        r_pids[i] := gen_random_uuid();
+        r_pids[i] := queen.log_new_partition_id_v1(p_partitions[i]);
         r_new[i] := TRUE;
     END LOOP;
     -- The outer sort locks all queues before the first insert.

@@ -326,6 +326,9 @@ BEGIN
         IF v_queue IS NULL THEN
             v_partition := NULL;
             PERFORM queen.streams_reject_v1('partition_not_found', 'partition not found');
+        ELSIF queen.log_unordered_v1(v_pid) THEN
+            v_partition := queen.log_user_name_v1(v_partition);
+            PERFORM queen.streams_reject_v1('bad_request', 'a stream query keeps state for each partition, so it needs messages that are pushed without ordered: false');
         END IF;
 
         PERFORM pg_advisory_xact_lock_shared(queen.streams_query_key_v1(v_query));
@@ -422,7 +425,7 @@ BEGIN
         v_result := queen.log_streams_cycle_v2(p_tenant, e - 'sink_segments', NULLIF(current_setting('queen.cursor_wait_ms', TRUE), '')::INT,
             s.queues, s.partitions, s.counts, s.hashes, s.verified, s.blobs, s.pids, s.windows, s.suspect_ords, s.suspect_bases);
         v_result := v_result || jsonb_build_object('push_results', ARRAY(
-            SELECT r.result || jsonb_build_object('queue', s.queues[r.ord], 'partition', s.partitions[r.ord])
+            SELECT r.result || jsonb_build_object('queue', s.queues[r.ord], 'partition', queen.log_user_name_v1(s.partitions[r.ord]))
             FROM jsonb_array_elements(v_result -> 'push_results') WITH ORDINALITY AS r (result, ord) ORDER BY r.ord));
         v_out := v_out || jsonb_build_object('idx', COALESCE(e -> 'idx', e -> 'index', '0'), 'result', v_result);
     END LOOP;

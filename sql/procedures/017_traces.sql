@@ -18,14 +18,14 @@ RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    v_partition UUID := (p_data ->> 'partitionId')::UUID;
+    v_partition UUID := queen.log_pid_v1((p_data ->> 'partitionId')::UUID);
     v_tenant    UUID := (p_data ->> '_tenant')::UUID;
     v_owner     UUID;
     v_queue     UUID;
     v_name      TEXT;
     v_id        UUID;
 BEGIN
-    SELECT q.tenant_id, q.id, p.name INTO v_owner, v_queue, v_name
+    SELECT q.tenant_id, q.id, queen.log_user_name_v1(p.name) INTO v_owner, v_queue, v_name
     FROM queen.log_partitions AS p
     JOIN queen.queues AS q ON q.id = p.queue_id
     WHERE p.id = v_partition;
@@ -174,7 +174,7 @@ BEGIN
            array_agg(queen.page_mark_v1(x.created_at, x.id::TEXT) ORDER BY x.created_at, x.id)
     INTO v_ids, v_places, v_tokens
     FROM (
-        SELECT t.created_at, t.id, t.transaction_id, t.partition_id, q.name AS queue, p.name AS partition_name
+        SELECT t.created_at, t.id, t.transaction_id, t.partition_id, q.name AS queue, queen.log_user_name_v1(p.name) AS partition_name
         FROM queen.message_trace_names AS n
         JOIN queen.message_traces AS t ON t.id = n.trace_id
         JOIN queen.log_partitions AS p ON p.id = t.partition_id

@@ -138,7 +138,7 @@ BEGIN
                 'partitions', k.partitions,
                 'oldestMessageAt', queen.iso_ms_v1(k.at),
                 'overdueSeconds', queen.seconds_since_v1(k.at + (now() - p_cutoff)),
-                'oldestPartition', k.name
+                'oldestPartition', queen.log_user_name_v1(k.name)
             ) ORDER BY k.at, k.messages DESC, k.consumer_group COLLATE "C"), '[]'),
             'truncated', EXISTS (
                 SELECT FROM queen.log_partitions AS p WHERE p.queue_id = p_queue_id AND p.oldest_live_at < p_cutoff OFFSET p_limit))

@@ -9,8 +9,6 @@
 --   4. Their cursors.
 --   5. The partitions again, FOR UPDATE, so that nobody adds a dead letter or stream state.
 --   6. The other rows, as queue_tables_v1 lists them.
--- Step 5 must follow step 4. An ack and a pop in one transaction update a cursor twice, and the
--- second update rechecks the foreign key, which locks the partition FOR KEY SHARE after the cursor.
 --
 -- delete_queue_v1 first locks the queue's timers and schedules, which precede all of these.
 -- It takes the locks of a step for a queue with few partitions, and otherwise only the first. It then
@@ -46,7 +44,8 @@ AS $$
         (16, 'queen.sqs_dedup', 'queue_id', '0', NULL, NULL),
         (17, 'queen.sqs_counts', 'queue_id', '0', NULL, NULL),
         (18, 'queen.sqs_fairness', 'queue_id', '0', NULL, NULL),
-        (19, 'queen.log_limits', 'queue_id', '0', NULL, NULL)
+        (19, 'queen.log_limits', 'queue_id', '0', NULL, NULL),
+        (20, 'queen.log_share_limits', 'queue_id', '0', NULL, NULL)
 $$;
 
 -- Deletes the rows whose column p_key is one of p_ids, table by table. It stops after p_rows rows, or with
@@ -73,9 +72,10 @@ BEGIN
                 'SELECT array_agg(w.place), sum(w.size) FROM (
                      SELECT r.*, sum(r.size) OVER (ROWS UNBOUNDED PRECEDING) - r.size AS before
                      FROM unnest($1) AS u (id)
-                     CROSS JOIN LATERAL (SELECT x.ctid AS place, COALESCE(%s, 0) AS size FROM %s AS x WHERE x.%I = u.id %s LIMIT $2) AS r
+                     CROSS JOIN LATERAL (SELECT x.ctid AS place, COALESCE(%s, 0) AS size FROM %s AS x WHERE x.%I %s %s LIMIT $2) AS r
                      LIMIT $2) AS w
                  WHERE w.before < $3', t.r_size, t.r_table, t.r_key,
+                CASE WHEN t.r_table = 'queen.log_consumers' THEN 'BETWEEN u.id AND queen.log_last_cursor_id_v1(u.id)' ELSE '= u.id' END,
                 'AND x.base_offset >= (SELECT p.' || t.r_start || ' FROM queen.log_partitions AS p WHERE p.id = u.id) ORDER BY x.base_offset')
             INTO v_places, v_size USING p_ids, p_rows - r_deleted, v_bytes;
             EXIT WHEN v_places IS NULL;
@@ -365,8 +365,8 @@ AS $$
     SELECT hashint4extended(uuid_hash(p_queue_id) & 63, 49)
 $$;
 
--- Deleting the segments of a deleted partition. A foreign key would do that too, but would check every
--- insert, although log_push_multi_v2 already holds the partition's row.
+-- Deleting the segments and cursors of a deleted partition. A foreign key would check every insert, although its writer
+-- already holds the partition's row, and the ids of ranges would fail that check.
 
 CREATE OR REPLACE FUNCTION queen.log_delete_segments_v1()
 RETURNS TRIGGER
@@ -376,6 +376,10 @@ SET jit = off
 AS $$
 BEGIN
     DELETE FROM queen.log_segments AS s WHERE s.partition_id = ANY (ARRAY(SELECT d.id FROM deleted AS d));
+    DELETE FROM queen.log_consumers AS c WHERE c.partition_id = ANY (ARRAY(
+        SELECT k.partition_id FROM deleted AS d
+        CROSS JOIN LATERAL (
+            SELECT x.partition_id FROM queen.log_consumers AS x WHERE x.partition_id BETWEEN d.id AND queen.log_last_cursor_id_v1(d.id) OFFSET 0) AS k));
     RETURN NULL;
 END
 $$;

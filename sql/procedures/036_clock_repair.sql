@@ -50,6 +50,7 @@ DECLARE
     v_rows   TID[] := ARRAY(
         SELECT x.ctid FROM queen.log_consumers AS x
         WHERE x.worker_id IS NOT NULL AND queen.log_lease_start_v1(x) > clock_timestamp() OR x.retry_at IS NOT NULL AND x.failed_at > clock_timestamp()
+           OR x.range_end IS NOT NULL AND x.failed_at IS NULL AND x.retry_at > clock_timestamp()
         LIMIT p_limit FOR UPDATE SKIP LOCKED);
     v_pids   UUID[];
     v_groups TEXT[];
@@ -61,7 +62,7 @@ BEGIN
         UPDATE queen.log_consumers AS c
         SET lease_expires_at = c.lease_expires_at - greatest(queen.log_lease_start_v1(c) - clock_timestamp(), '0'),
             lease_acquired_at = c.lease_acquired_at - greatest(c.lease_acquired_at - clock_timestamp(), '0'),
-            retry_at = c.retry_at - greatest(c.failed_at - clock_timestamp(), '0'),
+            retry_at = c.retry_at - greatest(COALESCE(c.failed_at, CASE WHEN c.range_end IS NOT NULL THEN c.retry_at END) - clock_timestamp(), '0'),
             failed_at = c.failed_at - greatest(c.failed_at - clock_timestamp(), '0')
         WHERE c.ctid = ANY (v_rows)
         RETURNING c.partition_id, c.consumer_group, c.retry_at IS NOT NULL AS waits
@@ -72,7 +73,7 @@ BEGIN
     -- These holds now end earlier than brokers and watermarks expect (invariant lost-hints).
     IF v_pids IS NOT NULL THEN
         PERFORM queen.log_group_moved_v1(g.queue_id, g.name)
-        FROM (SELECT DISTINCT (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = u.pid) AS queue_id, u.name
+        FROM (SELECT DISTINCT (SELECT p.queue_id FROM queen.log_partition_of_v1(u.pid) AS p) AS queue_id, u.name
               FROM unnest(v_pids, v_groups) AS u (pid, name) ORDER BY 1, 2) AS g;
     END IF;
     RETURN cardinality(v_rows);

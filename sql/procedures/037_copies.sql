@@ -163,7 +163,7 @@ AS $$
         ('queen.consumer_groups_metadata', 'x.queue_id IS NOT NULL', 'queen.queues', 'y.id = x.queue_id', NULL),
         ('queen.sqs_queues', 'TRUE', 'queen.queues', 'y.id = x.queue_id', NULL),
         ('queen.log_segments', 'TRUE', 'queen.log_partitions', 'y.id = x.partition_id', NULL),
-        ('queen.log_consumers', 'TRUE', 'queen.log_partitions', 'y.id = x.partition_id', NULL),
+        ('queen.log_consumers', 'TRUE', 'queen.log_partitions', 'y.id = queen.log_pid_v1(x.partition_id)', NULL),
         ('queen.webhooks', 'TRUE', 'queen.consumer_groups_metadata', 'y.id = x.subscription_id', NULL),
         ('queen_streams.state', 'TRUE', 'queen_streams.queries', 'y.id = x.query_id', NULL),
         ('queen.log_partitions', 'x.log_start <= x.last_offset AND x.oldest_live_at IS NOT NULL AND NOT queen.log_partition_deleted_v1(x.id)',

@@ -39,6 +39,7 @@ AS $$
         ('queen.log_consumers', 'INSERT UPDATE DELETE'),
         ('queen.log_pauses', 'INSERT UPDATE DELETE'),
         ('queen.log_limits', 'INSERT UPDATE DELETE'),
+        ('queen.log_share_limits', 'INSERT UPDATE DELETE'),
         ('queen.log_dlq', 'INSERT UPDATE DELETE'),
         ('queen.log_timers', 'INSERT UPDATE DELETE'),
         ('queen.log_staged', 'INSERT UPDATE DELETE'),

@@ -246,3 +246,10 @@ AS $$
     SELECT w.r_state, w.r_pids, w.r_froms, w.r_tos
     FROM queen.log_wait_begin_v2(p_tenant, p_queue, p_group, p_partition, p_pid, p_offset, p_limit, NULL, NULL) AS w
 $$;
+
+CREATE OR REPLACE FUNCTION queen.group_limits_v1(p_max_queues INTEGER, p_limit INTEGER)
+RETURNS TABLE (r_queue TEXT, r_group TEXT, r_rate DOUBLE PRECISION, r_partition_rate DOUBLE PRECISION)
+LANGUAGE sql STABLE
+AS $$
+    SELECT l.r_queue, l.r_group, l.r_rate, l.r_partition_rate FROM queen.group_limits_v2(p_max_queues, p_limit) AS l
+$$;

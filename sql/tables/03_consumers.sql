@@ -1,4 +1,4 @@
--- Consumer groups: their subscriptions, cursors, pauses and rate limits.
+-- Consumer groups: their subscriptions, cursors, pauses and limits.
 
 -- The subscription of a consumer group, written at its first pop. queue_id is NULL only for
 -- subscriptions by namespace or task, which name no queue. partition_name tells three kinds of row apart:
@@ -35,9 +35,10 @@ CREATE TABLE IF NOT EXISTS queen.consumer_groups_metadata (
 CREATE INDEX IF NOT EXISTS idx_cgm_queue ON queen.consumer_groups_metadata (queue_id);
 
 -- The cursor and lease of one consumer group on one partition. A row has at most one lease, which
--- covers the offsets (committed, batch_end].
+-- covers the offsets (committed, batch_end]. The ranges of an unordered partition are rows too, with ids of their own
+-- (001_log_schema/ranges.sql), so a trigger takes the place of a foreign key (030_queue_deletion.sql).
 CREATE TABLE IF NOT EXISTS queen.log_consumers (
-    partition_id      UUID NOT NULL REFERENCES queen.log_partitions (id) ON DELETE CASCADE,
+    partition_id      UUID NOT NULL,
     consumer_group    TEXT NOT NULL DEFAULT '__QUEUE_MODE__',
     committed         BIGINT NOT NULL DEFAULT -1,
     batch_end         BIGINT,
@@ -117,6 +118,11 @@ CREATE TABLE IF NOT EXISTS queen.log_consumers (
     -- The number of claims, renewals and acks that are not of a whole batch, and what log_epoch_v1 makes of it (001_log_schema/rows.sql).
     writes            BIGINT NOT NULL DEFAULT 0,
     epoch             BIGINT NOT NULL DEFAULT 0,
+    -- In an unordered partition: the last offset that a claim has assigned to a range, and when log_review_ranges_v1 is due.
+    assigned_end      BIGINT,
+    review_at         TIMESTAMPTZ,
+    -- The last offset of a range, or NULL for the cursor of a partition.
+    range_end         BIGINT,
     PRIMARY KEY (partition_id, consumer_group)
 ) WITH (
     fillfactor = 50,
@@ -155,6 +161,12 @@ CREATE INDEX IF NOT EXISTS idx_log_consumers_error_key
     ON queen.log_consumers ((sealed_error ->> 'kid')) WHERE sealed_error IS NOT NULL;
 CREATE INDEX IF NOT EXISTS idx_log_consumers_expiries
     ON queen.log_consumers (consumer_group, partition_id) WHERE expiries IS NOT NULL;
+CREATE INDEX IF NOT EXISTS idx_log_consumers_review ON queen.log_consumers (review_at) WHERE review_at IS NOT NULL;
+
+-- The waiting ranges of each unordered partition, whose ids share ten bytes. The collation keeps a query for them off idx_log_consumers_waiting.
+CREATE INDEX IF NOT EXISTS idx_log_consumers_ranges_due
+    ON queen.log_consumers (substr(uuid_send(partition_id), 1, 10), consumer_group COLLATE "C", retry_at)
+    WHERE retry_at IS NOT NULL AND get_byte(uuid_send(partition_id), 6) = 143;
 
 -- The empty-scan watermark of a queue and group. The scan for candidate partitions starts at
 -- last_empty_scan_at. updated_at is when a scan that ignored leases last found nothing.
@@ -185,7 +197,7 @@ CREATE TABLE IF NOT EXISTS queen.log_pauses (
 
 CREATE INDEX IF NOT EXISTS idx_log_pauses_until ON queen.log_pauses (queue_id, consumer_group, paused_until);
 
--- The rate limits of a group. queue_id has no foreign key. An ack of several partitions can update a row twice,
+-- The limits of a group. queue_id has no foreign key. An ack of several partitions can update a row twice,
 -- and the second check of the key would wait for the queue's deletion while the ack holds cursors.
 CREATE TABLE IF NOT EXISTS queen.log_limits (
     queue_id        UUID NOT NULL,
@@ -195,8 +207,24 @@ CREATE TABLE IF NOT EXISTS queen.log_limits (
     partition_rate  DOUBLE PRECISION, -- NULL: its partitions have none
     partition_burst INTEGER,
     limited_until   TIMESTAMPTZ,      -- NULL: nothing has been delivered under the limit
+    max_running     INTEGER,
+    running         UUID[],           -- under max_running, the cursors that may be leased (001_log_schema/running.sql)
+    share_max_running INTEGER,
+    share_rate      DOUBLE PRECISION,
+    share_burst     INTEGER,
     PRIMARY KEY (queue_id, consumer_group)
 );
+
+-- What a share has used of its limits, while that matters. The lock of its group's row in log_limits protects a row.
+-- share is a hash of the name, which could be too long for an index together with that of the group.
+CREATE TABLE IF NOT EXISTS queen.log_share_limits (
+    queue_id       UUID NOT NULL,
+    consumer_group TEXT NOT NULL,
+    share          BIGINT NOT NULL,
+    limited_until  TIMESTAMPTZ,
+    running        UUID[],
+    PRIMARY KEY (queue_id, consumer_group, share)
+) WITH (fillfactor = 50);
 
 -- When each group last sent a pop. target is the result of consumer_poll_target_v1. Rows do not refer to queues,
 -- because a pop can wait for a queue that does not exist yet.

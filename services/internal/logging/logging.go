@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Levels beyond those of slog.
@@ -63,12 +65,20 @@ func (l Level) String() string {
 // New returns a logger that writes to w. Lines logged under a context with a
 // span carry its ids.
 func New(w io.Writer, cfg Config) *slog.Logger {
-	opts := &slog.HandlerOptions{Level: slog.Level(cfg.Level)}
+	opts := &slog.HandlerOptions{Level: slog.Level(cfg.Level), ReplaceAttr: userNames}
 	var h slog.Handler = slog.NewTextHandler(w, opts)
 	if cfg.JSON {
 		h = slog.NewJSONHandler(w, opts)
 	}
 	return slog.New(spanHandler{h})
+}
+
+// userNames shows a partition under the name that users know.
+func userNames(_ []string, a slog.Attr) slog.Attr {
+	if a.Key == KeyPartition && a.Value.Kind() == slog.KindString {
+		a.Value = slog.StringValue(wire.UserName(a.Value.String()))
+	}
+	return a
 }
 
 // spanHandler adds the ids of the context's span.

@@ -161,13 +161,30 @@ type CursorLease struct {
 
 // LeaseStates returns "held", "paused" or "ended" for each lease (log_lease_states_v1).
 func (s *Store) LeaseStates(ctx context.Context, tenant uuid.UUID, leases []CursorLease) (states []string, err error) {
+	err = sqlcall.For(s.db, tenant).Row(ctx, "check leases", `SELECT queen.log_lease_states_v1($1, $2, $3, $4)`, leaseArgs(tenant, leases), &states)
+	return states, err
+}
+
+// ShortenLeases ends each lease on unordered messages after its offset, and returns their states (log_shorten_leases_v1).
+func (s *Store) ShortenLeases(ctx context.Context, tenant uuid.UUID, leases []CursorLease, offsets []int64) (states []string, err error) {
+	err = sqlcall.For(s.db, tenant).Row(ctx, "shorten leases", `SELECT queen.log_shorten_leases_v1($1, $2, $3, $4, $5)`,
+		append(leaseArgs(tenant, leases), offsets), &states)
+	return states, err
+}
+
+// States of a lease.
+const (
+	LeaseEnded     = "ended"
+	LeaseShortened = "shortened"
+)
+
+func leaseArgs(tenant uuid.UUID, leases []CursorLease) []any {
 	workers, cursors := make([]string, len(leases)), make([]CursorKey, len(leases))
 	for i, l := range leases {
 		workers[i], cursors[i] = l.Worker, l.CursorKey
 	}
 	pids, groups := cursorColumns(cursors)
-	err = sqlcall.For(s.db, tenant).Row(ctx, "check leases", `SELECT queen.log_lease_states_v1($1, $2, $3, $4)`, []any{tenant, workers, pids, groups}, &states)
-	return states, err
+	return []any{tenant, workers, pids, groups}
 }
 
 // LastDelivery means that a held lease was not isolated, because it is shared and its expiry would give the message up.

@@ -26,6 +26,8 @@ type Pop struct {
 	Concurrent    bool // the consumer handles other messages at the same time
 	AutoAck       bool
 	MaxPartitions int // <= 0: no limit
+	// RangeSize is wire.PopQuery.UnorderedBatch. With 0, an unordered log delivers one range.
+	RangeSize int
 	// Waited says that the pop has waited, so that PopWildcard and PopSpecific create no queue.
 	Waited  bool
 	SubMode string // "all" or "new"; first contact only
@@ -68,10 +70,10 @@ type Conflation struct {
 // Both statements start with the values of Pop.args.
 const (
 	listStatement = `SELECT * FROM queen.log_pop_list_v4($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11,
-		$12, $13, $14, $15, $16::text[]::timestamptz[], $17, $19, $20, $21, $22, $18)`
+		$12, $13, $14, $15, $16::text[]::timestamptz[], $17, $20, $21, $22, $23, $18, $19)`
 	searchStatement = `SELECT * FROM queen.log_pop_search_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10,
-		CASE WHEN $24::interval > '0' THEN queen.iso_us_v1(least(queen.try_timestamptz($11), now() - $24)) ELSE $11 END,
-		$12, $13, $14, $15, $16::text[]::timestamptz[], $17, $19, $20, $21, $22, $23, $18)`
+		CASE WHEN $25::interval > '0' THEN queen.iso_us_v1(least(queen.try_timestamptz($11), now() - $25)) ELSE $11 END,
+		$12, $13, $14, $15, $16::text[]::timestamptz[], $17, $20, $21, $22, $23, $24, $18, $19)`
 )
 
 // args returns the arguments that all claims share, followed by more.
@@ -89,7 +91,7 @@ func (p *Pop) args(more ...any) []any {
 	return append([]any{
 		p.Tenant, p.Group, p.Worker, p.Concurrent, min(p.Budget, math.MaxInt32), p.MaxBytes, min(p.LeaseSeconds, math.MaxInt32),
 		p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, conflatedMax, p.Conflation != nil && p.Conflation.Asked,
-		partitions, bases, times, p.MaxStoredBytes, p.WorkerName,
+		partitions, bases, times, p.MaxStoredBytes, p.WorkerName, pgtype.Int4{Int32: int32(max(p.RangeSize, 0)), Valid: p.RangeSize != 0},
 	}, more...)
 }
 

@@ -1,9 +1,12 @@
 package store
 
 import (
+	"iter"
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // PopResult is the result of any claim.
@@ -38,11 +41,12 @@ type GivenUp struct {
 	Error       string    `json:"error"` // the text for the dead letter
 }
 
-// PopLimit is what a claim reports about the rate limits of its group.
+// PopLimit is what a claim reports about the limits of its group.
 type PopLimit struct {
 	Limited bool          // the group has a limit, for itself or for its partitions
-	Shared  bool          // it has one for itself; only PopList reports that
-	Wait    time.Duration // until that one allows a message
+	Shared  bool          // it has one for itself or its shares; only PopList reports that
+	Wait    time.Duration // until its own allow a message
+	Full    bool          // it waits for maxRunning, so the end of any lease ends the wait
 }
 
 // PopMiss explains why a pop may have been empty although there are messages.
@@ -58,10 +62,12 @@ type PopMiss struct {
 	Due time.Duration
 }
 
-// Popped holds the messages that one pop claimed from one partition.
+// Popped holds a batch of messages that one pop claimed from one partition. An unordered log can deliver several.
 type Popped struct {
-	Partition       string
-	PartitionID     uuid.UUID
+	Partition       string    // the stored name
+	PartitionID     uuid.UUID // that of the first range if the messages are leased in ranges
+	Ranges          []uuid.UUID
+	RangeSize       int // the messages of each range but the last
 	DeliveryAttempt int // 1 on first delivery and under AutoAck
 	Segments        []PoppedSegment
 	Queue           string // empty in the results of PopList
@@ -84,6 +90,42 @@ func (p *Popped) Messages() (n int) {
 	return n
 }
 
+// Log returns the id under which the segments are stored.
+func (p *Popped) Log() uuid.UUID { return wire.LogOf(p.PartitionID) }
+
+// First returns the offset of the first claimed message.
+func (p *Popped) First() int64 { return p.Segments[0].Base + int64(p.Segments[0].Start) }
+
+// Last returns the offset of the last one.
+func (p *Popped) Last() int64 {
+	last := &p.Segments[len(p.Segments)-1]
+	return last.Base + int64(last.Start+last.Take) - 1
+}
+
+// PoppedCursor is the part of a batch that is leased under one id, and is acknowledged together.
+type PoppedCursor struct {
+	ID          uuid.UUID
+	Last        int64
+	Skip, Count int // its messages among those of the batch
+}
+
+// Cursors returns the parts of the batch in their order. An ordered batch has one.
+func (p *Popped) Cursors() iter.Seq[PoppedCursor] {
+	return func(yield func(PoppedCursor) bool) {
+		n := p.Messages()
+		if p.RangeSize == 0 {
+			yield(PoppedCursor{ID: p.PartitionID, Last: p.Last(), Count: n})
+			return
+		}
+		for skip := 0; skip < n; skip += p.RangeSize {
+			count := min(p.RangeSize, n-skip)
+			if !yield(PoppedCursor{ID: p.Ranges[skip/p.RangeSize], Last: p.First() + int64(skip+count) - 1, Skip: skip, Count: count}) {
+				return
+			}
+		}
+	}
+}
+
 // PoppedSegment is a slice of one stored segment.
 type PoppedSegment struct {
 	Base      int64  // offset of frame 0 of the segment
@@ -102,9 +144,13 @@ const (
 	// StateHeld is the state of a candidate that waits for a retry or a rate limit, is halted or is paused. Its Delayed
 	// is the time left, or 0 if the hold has no end.
 	StateHeld = "held"
+	// These are like StateHeld for all partitions of the candidate's share, which waits for its rate or for a free place.
+	StateShare = "share"
+	StateFull  = "full"
 )
 
-// CandidateState is the result of PopList for one candidate partition.
+// CandidateState is the result of PopList for one candidate partition. An unordered log that has delivered has
+// the state in which the claim has left it.
 type CandidateState struct {
 	Partition  string
 	State      string    // one of the states above

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
@@ -24,12 +25,15 @@ type popRow struct {
 	blob, report                []byte
 }
 
-// batchReport is the report of the first slice of a partition. Only a search has the names.
+// batchReport is the report of the first slice of a batch. Only a search has the names.
 type batchReport struct {
 	PopHistory
 	Queue       string `json:"queue"`
 	Partition   string `json:"partition"`
 	RateLimited bool   `json:"rateLimited"`
+
+	Ranges    []uuid.UUID `json:"ranges"`
+	RangeSize int         `json:"rangeSize"`
 }
 
 // finalReport is the report of the final row.
@@ -42,6 +46,7 @@ type finalReport struct {
 	Skipped     []skippedCandidate `json:"skipped"`
 	RateLimited bool               `json:"rateLimited"`
 	GroupWaitUs *int64             `json:"groupWaitUs"`
+	GroupFull   bool               `json:"groupFull"`
 
 	// These come from log_pop_search_v1.
 	SomeConflation bool  `json:"someConflation"`
@@ -66,8 +71,8 @@ func (c *skippedCandidate) state(name string) CandidateState {
 		Partition: name, State: StateEmpty, Until: c.Until.UTC(), Locked: c.State == "locked", Delayed: time.Duration(c.DelayUs) * time.Microsecond,
 	}
 	switch {
-	case c.State == StateHeld:
-		s.State = StateHeld
+	case c.State == StateHeld, c.State == StateShare, c.State == StateFull:
+		s.State = c.State
 	case !c.Until.IsZero():
 		s.State = StateLeased
 	}
@@ -95,7 +100,7 @@ func readPop(rows pgx.Rows, candidates []string, asked *Conflation) (PopResult, 
 	p.Miss = PopMiss{Contended: f.Contended, Unregistered: f.Unregistered, Due: time.Duration(f.DueUs) * time.Microsecond}
 	p.Limit.Limited = p.Limit.Limited || f.RateLimited
 	if f.GroupWaitUs != nil {
-		p.Limit.Shared, p.Limit.Wait = true, time.Duration(*f.GroupWaitUs)*time.Microsecond
+		p.Limit.Shared, p.Limit.Full, p.Limit.Wait = true, f.GroupFull, time.Duration(*f.GroupWaitUs)*time.Microsecond
 	}
 	if asked != nil {
 		p.Conflation = *asked
@@ -113,7 +118,7 @@ func (p *popReader) add(r *popRow) error {
 		}
 		return decodeReport(r.report, &p.final)
 	}
-	if n := len(p.served); n == 0 || r.at > p.served[n-1].at {
+	if n := len(p.served); n == 0 || r.at > p.served[n-1].at || r.report != nil {
 		if err := p.beginBatch(r); err != nil {
 			return err
 		}
@@ -129,7 +134,7 @@ func (p *popReader) add(r *popRow) error {
 	return nil
 }
 
-// beginBatch adds the partition of which r is the first slice.
+// beginBatch adds the batch of which r is the first slice.
 func (p *popReader) beginBatch(r *popRow) error {
 	var report batchReport
 	if err := decodeReport(r.report, &report); err != nil {
@@ -145,6 +150,7 @@ func (p *popReader) beginBatch(r *popRow) error {
 	p.served = append(p.served, *r)
 	p.Claimed = append(p.Claimed, Popped{
 		Queue: report.Queue, Partition: report.Partition, PartitionID: r.pid.Bytes, DeliveryAttempt: max(r.attempt, 1), History: report.PopHistory,
+		Ranges: report.Ranges, RangeSize: report.RangeSize,
 	})
 	return nil
 }
@@ -163,14 +169,21 @@ func decodeReport(text []byte, report any) error {
 func (p *popReader) states() (states []CandidateState) {
 	served, skipped := p.served, p.final.Skipped
 	for i, name := range p.candidates {
-		switch {
-		case len(served) > 0 && served[0].at == i+1:
-			states = append(states, CandidateState{Partition: name, State: StateTook, LastOffset: served[0].lastOffset})
-			served = served[1:]
-		case len(skipped) > 0 && skipped[0].At == i+1:
-			states = append(states, skipped[0].state(name))
-			skipped = skipped[1:]
+		s := CandidateState{Partition: name, State: StateTook}
+		took := false
+		for ; len(served) > 0 && served[0].at == i+1; served = served[1:] {
+			s.LastOffset, took = served[0].lastOffset, true
 		}
+		if len(skipped) > 0 && skipped[0].At == i+1 {
+			// A group that conflates leases an unordered log like any other.
+			if !took || skipped[0].State != StateLeased {
+				s = skipped[0].state(name)
+			}
+			skipped = skipped[1:]
+		} else if !took {
+			continue
+		}
+		states = append(states, s)
 	}
 	return states
 }

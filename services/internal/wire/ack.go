@@ -67,7 +67,7 @@ var (
 // unchanged, including members that their client library added to it.
 var poppedMembers = []string{
 	"id", "data", MemberHeaders, "queue", "partition", "traceId", "producerSub", "createdAt", "deliveryAttempt", "attempt", "suspect",
-	"retryCount", "errorMessage", "replayOf",
+	"retryCount", "errorMessage", "replayOf", MemberOrdered,
 }
 
 // AckItemNames returns the members of an ack, plus the given ones.

@@ -38,7 +38,7 @@ type FetchEntry struct {
 }
 
 var (
-	fetchEntryNames = NewNames(KindQueue, KindPartition, "offset", "maxBytes", "partitionId").Mistake("partitionKey", KindPartition).Unsupported("maxWaitMs", `"maxWaitMs" beside "entries"`)
+	fetchEntryNames = NewNames(KindQueue, KindPartition, "offset", "maxBytes", "partitionId", MemberOrdered).Mistake("partitionKey", KindPartition).Unsupported("maxWaitMs", `"maxWaitMs" beside "entries"`)
 	fetchNames      = NewNames("entries", "maxWaitMs").Inside("entries", fetchEntryNames).Mistake("timeout", "maxWaitMs").Mistake("wait", "maxWaitMs")
 )
 
@@ -68,7 +68,7 @@ func ReadFetch(body []byte) (Fetch, Warnings, error) {
 
 func fetchEntry(f *Fields) FetchEntry {
 	e := FetchEntry{
-		Queue: f.Name(KindQueue, KindQueue), Partition: cmp.Or(f.Name(KindPartition, KindPartition), DefaultPartition),
+		Queue: f.Name(KindQueue, KindQueue), Partition: f.Log(cmp.Or(f.Name(KindPartition, KindPartition), DefaultPartition)),
 		Offset: int64(f.Int("offset", -1, 0, math.MaxInt)), MaxBytes: int64(f.Limit("maxBytes", FetchBytesDefault, 0, FetchBytesMax)),
 	}
 	e.PartitionID.UUID, e.PartitionID.Valid = f.OptionalUUID("partitionId")
@@ -136,7 +136,7 @@ func AppendFetchResponse(dst []byte, results []FetchResult, paused bool) []byte 
 			dst = append(dst, ',')
 		}
 		dst = AppendString(append(dst, `{"queue":`...), r.Queue)
-		dst = AppendString(append(dst, `,"partition":`...), r.Partition)
+		dst = appendPartition(dst, r.Partition)
 		dst = append(append(append(dst, `,"records":[`...), r.Records...), ']')
 		if r.PartitionID.Valid {
 			dst = append(AppendUUID(append(dst, `,"partitionId":"`...), r.PartitionID.UUID), '"')

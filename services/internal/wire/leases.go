@@ -1,6 +1,10 @@
 package wire
 
-import "github.com/google/uuid"
+import (
+	"math"
+
+	"github.com/google/uuid"
+)
 
 // maxCheckedLeases limits the leases of one check. It has room for the partitions of any pop.
 const maxCheckedLeases = MaxPopPartitions
@@ -23,6 +27,7 @@ var (
 	besideLease    = append([]string{KindTransactionID, "offset"}, poppedMembers...)
 	leaseNames     = NewNames(KindLease, KindPartitionID, KindGroup).Ignoring(besideLease...)
 	isolationNames = NewNames(KindLease, KindPartitionID, KindGroup, "shared", "stopping").Ignoring(besideLease...)
+	shortenedNames = NewNames(KindLease, KindPartitionID, KindGroup, "offset").Ignoring(append([]string{KindTransactionID}, poppedMembers...)...)
 	leasesNames    = NewNames("leases")
 )
 
@@ -37,15 +42,36 @@ func ReadIsolation(body []byte) (Isolation, Warnings, error) {
 }
 
 // ReadLeases reads the body of POST /api/v1/leases/check.
-func ReadLeases(body []byte) ([]Lease, Warnings, error) {
-	var leases []Lease
+func ReadLeases(body []byte) ([]Lease, Warnings, error) { return readLeases(body, leaseNames, leaseOf) }
+
+// ShortenedLease is a lease on unordered messages that is to end after the one at Offset.
+type ShortenedLease struct {
+	Lease
+	Offset int64
+}
+
+// ReadShortenedLeases reads the body of POST /api/v1/leases/shorten.
+func ReadShortenedLeases(body []byte) ([]ShortenedLease, Warnings, error) {
+	return readLeases(body, shortenedNames, func(f *Fields) ShortenedLease {
+		l := ShortenedLease{leaseOf(f), int64(f.Int("offset", -1, 0, math.MaxInt))}
+		if l.Offset < 0 {
+			f.Reject("offset", "that of the last message to keep is needed")
+		} else if LogOf(l.PartitionID) == l.PartitionID {
+			f.Reject(KindPartitionID, `only the lease of messages with "ordered": false can be shortened; hand others back with the status "retry"`)
+		}
+		return l
+	})
+}
+
+func readLeases[T any](body []byte, names *Names, read func(*Fields) T) ([]T, Warnings, error) {
+	var leases []T
 	top := ReadNested(body, leasesNames, func(p *Parser, _ string) (bool, error) {
 		var f Fields
-		return true, p.Objects(leaseNames, &f, func() error {
+		return true, p.Objects(names, &f, func() error {
 			if len(leases) == maxCheckedLeases {
 				return Invalid("leases: at most %d are allowed", maxCheckedLeases)
 			}
-			leases = append(leases, leaseOf(&f))
+			leases = append(leases, read(&f))
 			return f.err
 		})
 	})

@@ -30,7 +30,7 @@ var (
 		{word: getPrefix.word, rejection: "getPrefix is not allowed in a transaction; POST /api/v1/kv takes it"},
 	})
 
-	scheduleNames = NewNames("op", "queue", "timerKey", "partition", "delayMs", "txn", "payload", memberPayloadJSON, "payloadZstd", "encrypted", MemberHeaders).
+	scheduleNames = NewNames("op", "queue", "timerKey", "partition", "delayMs", "txn", "payload", memberPayloadJSON, "payloadZstd", "encrypted", MemberHeaders, MemberOrdered).
 			Mistake(KindTransactionID, "txn").Lenient()
 	// Only the server may set these members. The broker and log_timer_fault_v1 reject them.
 	serverTimerNames = append([]string{
@@ -79,7 +79,7 @@ func (f *Fields) converted(name string, value []byte) []byte {
 			text, _ := f.Scalar(name)
 			return numberOf(text)
 		}
-	case "forever", "required", "keysOnly", "payloadZstd", "encrypted":
+	case "forever", "required", "keysOnly", "payloadZstd", "encrypted", MemberOrdered:
 		if value[0] != '"' {
 			return nil
 		}

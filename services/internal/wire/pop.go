@@ -18,6 +18,9 @@ const (
 // MaxPopPartitions limits the partitions of a pop, even if it asks for more or for no limit.
 const MaxPopPartitions = 1000
 
+// SpreadUnordered divides the unordered messages of a pop evenly among as many ranges as it may have partitions.
+const SpreadUnordered = -1
+
 // MaxConflatedPartitions limits the partitions, and so the messages, of a pop that conflates.
 const MaxConflatedPartitions = 64
 
@@ -64,6 +67,8 @@ type PopQuery struct {
 	// Concurrent means that the consumer handles other messages too, so an expiry counts only after it has
 	// isolated the lease.
 	Concurrent bool
+	// UnorderedBatch is the most unordered messages that share a partitionId, or SpreadUnordered.
+	UnorderedBatch int
 	// WorkerName comes from a header, and is only shown to operators.
 	WorkerName string
 }
@@ -84,7 +89,7 @@ type PopDefaults struct {
 }
 
 var popNames = NewNames("batch", "partitions", "leaseSeconds", "autoAck", "commitOnDelivery", "wait", "timeout", KindGroup,
-	"subscriptionMode", "subscriptionFrom", KindNamespace, KindTask, "autopilot", "conflation", "concurrent").
+	"subscriptionMode", "subscriptionFrom", KindNamespace, KindTask, "autopilot", "conflation", "concurrent", "unorderedBatch").
 	Ignoring("_"). // browsers' libraries add it to bypass caches
 	Unsupported(KindPartition, `the path /api/v1/pop/queue/{queue}/partition/{partition}, or "partitions"`)
 
@@ -120,6 +125,7 @@ func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 		rejectPop(f, "timeout", "0 or more milliseconds")
 	}
 	q.Autopilot, q.Concurrent = PopBool(f, "autopilot"), PopBool(f, "concurrent")
+	q.UnorderedBatch = unorderedBatch(f, q.Concurrent)
 	q.PartitionsGiven, q.Conflation = f.Has("partitions"), conflation(f, &q)
 	if len(q.Group)+len(q.Namespace)+len(q.Task) > MaxSubscriptionBytes {
 		f.Fail(Invalid("consumerGroup, namespace and task: longer than %d bytes together", MaxSubscriptionBytes))
@@ -147,6 +153,19 @@ func AutoAck(f *Fields) bool {
 		f.Fail(Invalid("autoAck=%t contradicts commitOnDelivery=%t: they are two names of one parameter, so send one, or the same value for both", on, commit))
 	}
 	return on || commit
+}
+
+// unorderedBatch reads that parameter. A concurrent consumer works on each partitionId in turn, so without it every message gets its own.
+func unorderedBatch(f *Fields, concurrent bool) int {
+	fallback := SpreadUnordered
+	if concurrent {
+		fallback = 1
+	}
+	n := popInt(f, "unorderedBatch", fallback)
+	if n < 1 && f.Has("unorderedBatch") {
+		rejectPop(f, "unorderedBatch", "a whole number from 1")
+	}
+	return n
 }
 
 // conflation reads the conflation parameter and checks it against the rest of the query.

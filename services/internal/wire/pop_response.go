@@ -9,7 +9,7 @@ import (
 // PopHeader holds the fields that all messages of one response share.
 type PopHeader struct {
 	Queue             string
-	Partition         string // of the first claimed partition
+	Partition         string // the stored name of the first claimed partition
 	PartitionID       string
 	LeaseID           string // "" under autoAck
 	Group             string
@@ -18,7 +18,7 @@ type PopHeader struct {
 	Conflict          bool // the request asked for another conflation policy than the stored one
 	Autopilot         PopAutopilot
 	Damaged           []PopDamage // claimed partitions that are left out
-	// RateLimited means that the messages count against a rate limit, so that they should be begun at once or handed back.
+	// RateLimited means that the messages count against a limit, so that they should be begun at once or handed back.
 	RateLimited bool
 }
 
@@ -62,8 +62,8 @@ func (o *Original) appendMember(dst []byte) []byte {
 type PopTail struct {
 	CreatedAt   string
 	PartitionID string
-	Partition   string
-	Attempt     int // of the batch
+	Partition   string // the stored name
+	Attempt     int    // of the batch
 	// MessageAttempt is the attempt of the message itself. It is not rendered if it is 0.
 	MessageAttempt int
 	Suspect        bool
@@ -75,7 +75,7 @@ func AppendPopStart(dst []byte, h PopHeader) []byte {
 	dst = append(dst, `{"success":true,"queue":`...)
 	dst = AppendString(dst, h.Queue)
 	dst = append(dst, `,"partition":`...)
-	dst = AppendString(dst, h.Partition)
+	dst = AppendString(dst, UserName(h.Partition))
 	dst = append(dst, `,"partitionId":`...)
 	dst = AppendString(dst, h.PartitionID)
 	dst = append(dst, `,"leaseId":`...)
@@ -118,8 +118,7 @@ func AppendPopTail(dst []byte, h *PopHeader, t *PopTail) []byte {
 	dst = AppendString(dst, t.CreatedAt)
 	dst = append(dst, `,"partitionId":`...)
 	dst = AppendString(dst, t.PartitionID)
-	dst = append(dst, `,"partition":`...)
-	dst = AppendString(dst, t.Partition)
+	dst = appendPartition(dst, t.Partition)
 	dst = append(dst, `,"leaseId":`...)
 	dst = AppendString(dst, h.LeaseID)
 	dst = append(dst, `,"consumerGroup":`...)
@@ -159,8 +158,8 @@ func AppendPopEnd(dst []byte, h PopHeader) []byte {
 		} else {
 			dst = append(dst, ',')
 		}
-		dst = append(dst, `{"code":"`+CodeSegmentCorrupt+`","partition":`...)
-		dst = AppendString(dst, d.Partition)
+		dst = append(dst, `{"code":"`+CodeSegmentCorrupt+`"`...)
+		dst = appendPartition(dst, d.Partition)
 		dst = append(dst, `,"partitionId":`...)
 		dst = AppendString(dst, d.PartitionID)
 		dst = append(dst, `,"offset":`...)

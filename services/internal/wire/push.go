@@ -16,7 +16,7 @@ type Push struct {
 // PushItem is one message of a push request.
 type PushItem struct {
 	Queue         string
-	Partition     string    // DefaultPartition when the item names none
+	Partition     string    // the stored name; that of DefaultPartition when the item names none
 	TransactionID string    // "" if the broker is to generate it
 	Payload       []byte    // aliases the body
 	Headers       []byte    // from headers.Parse; items may share them
@@ -40,8 +40,8 @@ func ItemNames(more ...string) *Names {
 
 // messageNames ignores the producer, which the broker sets itself.
 func messageNames(more ...string) *Names {
-	return NewNames(append([]string{KindQueue, KindPartition, KindTransactionID, "payload", MemberHeaders, "traceId"}, more...)...).
-		Ignoring("producerSub").Mistake("body", "payload").Mistake("partitionKey", KindPartition)
+	return NewNames(append([]string{KindQueue, KindPartition, KindTransactionID, "payload", MemberHeaders, "traceId", MemberOrdered}, more...)...).
+		Ignoring("producerSub").Mistake("body", "payload").Mistake("partitionKey", KindPartition).Unsupported("unordered", `"ordered": false`)
 }
 
 // ReadPush reads the body of POST /api/v1/push. One invalid item rejects the whole request, and the
@@ -85,11 +85,12 @@ func readPush(body []byte) (Push, Warnings, error) {
 func pushItem(f *Fields, last *PushItem, payload []byte) PushItem {
 	item := PushItem{
 		Queue:         f.name(KindQueue, KindQueue, last.Queue),
-		Partition:     cmp.Or(f.name(KindPartition, KindPartition, last.Partition), DefaultPartition),
+		Partition:     cmp.Or(f.name(KindPartition, KindPartition, UserName(last.Partition)), DefaultPartition),
 		TransactionID: f.Name(KindTransactionID, KindTransactionID),
 		Payload:       payload,
 		Headers:       f.headersAfter(last.Headers),
 	}
+	item.Partition = storedNameAfter(last.Partition, item.Partition, f.Bool(MemberOrdered, true))
 	item.TraceID, item.HasTrace = f.OptionalUUID("traceId")
 	switch {
 	case item.Queue == "":

@@ -30,6 +30,7 @@ const (
 	bitError
 	bitGroup
 	bitHeaders
+	bitOrdered
 )
 
 // decoders pools parsers that are only used to find the end of a payload. Allocating one costs more
@@ -57,12 +58,13 @@ func readSimplePush(body []byte) (items []PushItem, ok bool) {
 
 func (u *simpleReader) pushItem(p *Parser, last *PushItem) (item PushItem) {
 	var seen uint
+	ordered := true
 	for more := u.open('{'); more; more = u.next('}') {
 		switch string(u.key()) {
 		case "queue":
 			item.Queue = u.name(&seen, bitQueue, last.Queue)
 		case "partition":
-			item.Partition = u.name(&seen, bitPartition, last.Partition)
+			item.Partition = u.name(&seen, bitPartition, UserName(last.Partition))
 		case "transactionId":
 			item.TransactionID = u.name(&seen, bitTransactionID, "")
 		case "payload":
@@ -70,12 +72,14 @@ func (u *simpleReader) pushItem(p *Parser, last *PushItem) (item PushItem) {
 			item.Payload = u.payload(p)
 		case MemberHeaders:
 			item.Headers = u.headers(p, &seen, last.Headers)
+		case MemberOrdered:
+			ordered = u.boolean(&seen, bitOrdered)
 		default:
 			u.need(false)
 		}
 	}
 	u.need(item.Queue != "" && item.Payload != nil)
-	item.Partition = cmp.Or(item.Partition, DefaultPartition)
+	item.Partition = storedNameAfter(last.Partition, cmp.Or(item.Partition, DefaultPartition), ordered)
 	return item
 }
 
@@ -226,6 +230,21 @@ func (u *simpleReader) name(seen *uint, bit uint, previous string) string {
 	name := string(text)
 	u.need(needsNoEscape(name))
 	return name
+}
+
+// boolean reads a member that may appear once.
+func (u *simpleReader) boolean(seen *uint, bit uint) bool {
+	u.need(*seen&(1<<bit) == 0)
+	*seen |= 1 << bit
+	value := u.take('t')
+	rest := "false"
+	if value {
+		rest = "rue"
+	}
+	var ok bool
+	u.rest, ok = bytes.CutPrefix(u.rest, []byte(rest))
+	u.need(ok)
+	return value
 }
 
 // offset reads an unsigned integer that is too short to overflow.

@@ -56,11 +56,13 @@ func TestLimitsAreSetReadAndDeleted(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t, `{}`)
 	path := o.path("", "limits")
-	none := object{"ratePerSecond": nil, "burst": nil, "partitionRatePerSecond": nil, "partitionBurst": nil}
+	none := object{"ratePerSecond": nil, "burst": nil, "partitionRatePerSecond": nil, "partitionBurst": nil,
+		"shareRatePerSecond": nil, "shareBurst": nil, "maxRunning": nil, "shareMaxRunning": nil}
 	require.Subset(t, getObject(t, o.b, path), none)
 
-	want := object{"ratePerSecond": 7.5, "burst": 7.0, "partitionRatePerSecond": 0.5, "partitionBurst": 1.0}
-	require.Subset(t, o.limit(`{"ratePerSecond":"7.5","partition_rate_per_second":0.5,"burst":null}`), want)
+	want := object{"ratePerSecond": 7.5, "burst": 7.0, "partitionRatePerSecond": 0.5, "partitionBurst": 1.0,
+		"shareRatePerSecond": 2.0, "shareBurst": 2.0, "maxRunning": 10000.0, "shareMaxRunning": 1.0}
+	require.Subset(t, o.limit(`{"maxRunning":10000,"shareMaxRunning":1,"shareRatePerSecond":2,"ratePerSecond":"7.5","partition_rate_per_second":0.5,"burst":null}`), want)
 	stored := getObject(t, o.b, path)
 	require.Subset(t, stored, want)
 	require.Equal(t, false, o.limit(mustJSON(t, stored))["changed"])
@@ -79,6 +81,12 @@ func TestLimitsAreSetReadAndDeleted(t *testing.T) {
 		`{"ratePerSecond":1,"burst":1000001}`:    "1000000",
 		`{"ratePerSecond":1,"burst":1.5}`:        "burst",
 		`{"ratePerSecond":1,"partitionBurst":2}`: "partitionRatePerSecond",
+		`{"maxRunning":0}`:                       "from 1 to 10000",
+		`{"maxRunning":10001}`:                   "from 1 to 10000",
+		`{"shareMaxRunning":1.5}`:                "from 1 to 10000",
+		`{"shareRatePerSecond":0}`:               "from 0.00001157 to 1000000",
+		`{"maxRunning":1,"shareBurst":2}`:        "shareRatePerSecond",
+		`{"concurrency":1}`:                      "maxRunning",
 		`{"rate":1}`:                             "ratePerSecond",
 	} {
 		res := o.b.Put(t, path, body)
@@ -87,9 +95,11 @@ func TestLimitsAreSetReadAndDeleted(t *testing.T) {
 	}
 	require.Equal(t, http.StatusBadRequest, o.b.Put(t, groupPath("__sqs__", "queues", o.queue, "limits"), `{"ratePerSecond":1}`).Status)
 	missing := groupPath("g", "queues", o.queue+"-missing", "limits")
-	for _, res := range []harness.Response{o.b.Get(t, missing), o.b.Put(t, missing, `{"ratePerSecond":1}`), o.b.Delete(t, missing)} {
+	for _, res := range []harness.Response{o.b.Get(t, missing), o.b.Delete(t, missing)} {
 		require.Equal(t, http.StatusNotFound, res.Status, res)
 	}
+	require.Equal(t, http.StatusOK, o.b.Put(t, missing, `{"maxRunning":1}`).Status, "a worker sets its limits before the first push")
+	require.Subset(t, getObject(t, o.b, missing), object{"maxRunning": 1.0})
 
 	require.Subset(t, o.b.Delete(t, path).Object(t), none)
 	require.Equal(t, false, o.b.Delete(t, path).Object(t)["changed"])

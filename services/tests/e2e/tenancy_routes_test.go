@@ -279,6 +279,7 @@ func tenantRows(t *testing.T, db *harness.Database, tenant string) map[string]st
 		"queen.queue_defaults" + byTenant,
 		"queen.ephemeral_queues" + byTenant, "queen.log_schedules" + byTenant, "queen.log_staged" + byTenant, "queen.log_staged_delayed" + byTenant,
 		"queen.log_partitions" + byQueue, "queen.consumer_watermarks" + byQueue, "queen.stats" + byQueue, "queen.log_pauses" + byQueue, "queen.log_limits" + byQueue,
+		"queen.log_share_limits" + byQueue,
 		`(SELECT queue_id, sum(push_requests + pop_requests + ack_requests + ack_failed + transactions) FROM queen.queue_lag_metrics GROUP BY 1)` + byQueue,
 		"queen.log_segments" + byPartition, "queen.log_txns" + byPartition, "queen.log_consumers" + byPartition,
 		"queen.log_dlq" + byPartition, "queen.message_traces" + byPartition,

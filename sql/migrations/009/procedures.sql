@@ -2,6 +2,7 @@
 
 -- Functions that are gone, or whose signature has changed.
 DROP FUNCTION IF EXISTS queen.application_restrict_v1(REGPROCEDURE);
+DROP FUNCTION IF EXISTS queen.application_send_v1(queen.application_caller, TEXT, JSONB, TEXT, TEXT, JSONB, TIMESTAMPTZ);
 DROP FUNCTION IF EXISTS queen.application_tenant_v1();
 DROP FUNCTION IF EXISTS queen.configure_queue_v1(TEXT, JSONB, UUID);
 DROP FUNCTION IF EXISTS queen.configure_queue_v2(TEXT, JSONB, UUID);
@@ -21,6 +22,7 @@ DROP FUNCTION IF EXISTS queen.log_ack_decide_v2(UUID, TEXT, TEXT, BYTEA[], TEXT[
     TEXT[]);
 DROP FUNCTION IF EXISTS queen.log_ack_refresh_v1(UUID, BIGINT, BIGINT, BYTEA[], BIGINT, BIGINT[]);
 DROP FUNCTION IF EXISTS queen.log_ack_seek_v1(UUID, TEXT, TEXT, BYTEA[]);
+DROP FUNCTION IF EXISTS queen.log_allowance_v1(UUID, UUID, TEXT);
 DROP FUNCTION IF EXISTS queen.log_claim_lease_v1(TID[], BIGINT[], BIGINT[], INTEGER[], INTEGER[], INTEGER[], BOOLEAN[], TEXT[], INTEGER[], BOOLEAN,
     BOOLEAN, TIMESTAMPTZ);
 DROP FUNCTION IF EXISTS queen.log_claim_lease_v2(TID[], BIGINT[], BIGINT[], INTEGER[], INTEGER[], INTEGER[], BOOLEAN[], TIMESTAMPTZ[], TEXT[], INTEGER[],
@@ -50,6 +52,8 @@ DROP FUNCTION IF EXISTS queen.log_lane_progress_v1(UUID);
 DROP FUNCTION IF EXISTS queen.log_lane_v1(UUID, TEXT, TEXT, INTEGER, UUID, INTEGER);
 DROP FUNCTION IF EXISTS queen.log_lanes_pending_v1(UUID[], TEXT[], TEXT[], TEXT[]);
 DROP FUNCTION IF EXISTS queen.log_limit_cursor_wait_v1();
+DROP FUNCTION IF EXISTS queen.log_limited_until_v1(UUID, TEXT, TIMESTAMPTZ);
+DROP FUNCTION IF EXISTS queen.log_message_progress_v2(BOOLEAN, UUID, BIGINT, BIGINT, BIGINT, BOOLEAN, BIGINT[]);
 DROP FUNCTION IF EXISTS queen.log_next_written_v1(UUID, BIGINT);
 DROP FUNCTION IF EXISTS queen.log_not_pending_v1(UUID, TEXT, BIGINT);
 DROP FUNCTION IF EXISTS queen.log_partition_conflates_v1(UUID, TEXT);
@@ -76,13 +80,17 @@ DROP FUNCTION IF EXISTS queen.log_purged_span_v1(UUID, BIGINT, BIGINT);
 DROP FUNCTION IF EXISTS queen.log_queue_lanes_all_v1(UUID);
 DROP FUNCTION IF EXISTS queen.log_queue_segments_all_v1(UUID);
 DROP FUNCTION IF EXISTS queen.log_readers_v1(UUID, UUID);
+DROP FUNCTION IF EXISTS queen.log_readers_v2(UUID, UUID);
 DROP FUNCTION IF EXISTS queen.log_resolve_partitions_v1(UUID[], TEXT[], TEXT[], UUID[], BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_resolve_writable_v1(UUID[], TEXT[], TEXT[], UUID[], BYTEA[]);
 DROP FUNCTION IF EXISTS queen.log_retention_plan_v1();
 DROP FUNCTION IF EXISTS queen.log_retries_above_v1(JSONB, BIGINT);
 DROP FUNCTION IF EXISTS queen.log_search_scope_v1(UUID, BOOLEAN, TEXT, TIMESTAMPTZ);
+DROP FUNCTION IF EXISTS queen.log_set_limits_v1(UUID, TEXT, TEXT, DOUBLE PRECISION, INTEGER, DOUBLE PRECISION, INTEGER);
+DROP FUNCTION IF EXISTS queen.log_spend_v1(TEXT, JSONB, TIMESTAMPTZ);
 DROP FUNCTION IF EXISTS queen.log_staged_oldest_v1(SMALLINT[], INTEGER, UUID[], TEXT[], TEXT[]);
 DROP FUNCTION IF EXISTS queen.log_staged_rows_v1(SMALLINT, UUID[], TEXT[], TEXT[]);
+DROP FUNCTION IF EXISTS queen.log_stuck_names_v1(UUID, TEXT, TEXT, TEXT, TEXT, BIGINT);
 DROP FUNCTION IF EXISTS queen.log_subscribe_v1(UUID, UUID, TEXT, TEXT, TEXT, BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_timers_claim_v1(SMALLINT[], TIMESTAMPTZ, INTEGER, INTEGER, INTEGER);
 DROP FUNCTION IF EXISTS queen.log_timers_lanes_v1(UUID[], TEXT[], TEXT[]);
@@ -96,6 +104,7 @@ DROP FUNCTION IF EXISTS queen.queue_rates_v1(INTEGER);
 DROP FUNCTION IF EXISTS queen.queue_settings_v1(TEXT, UUID);
 DROP FUNCTION IF EXISTS queen.queue_switched_off_v1(queen.queues, JSONB);
 DROP FUNCTION IF EXISTS queen.queue_switched_on_v1(queen.queues, queen.queues, TEXT[]);
+DROP FUNCTION IF EXISTS queen.send(TEXT, JSONB, TEXT, TEXT, JSONB, TIMESTAMPTZ);
 DROP FUNCTION IF EXISTS queen.spool_check_fence_v1(BIGINT);
 DROP FUNCTION IF EXISTS queen.spool_recent_start_v1(UUID, TEXT, TEXT, DOUBLE PRECISION);
 DROP FUNCTION IF EXISTS queen.sqs_options_v1(queen.queues);
@@ -107,7 +116,7 @@ DROP FUNCTION IF EXISTS queen.streams_push_sinks_v1(UUID, JSONB);
 DROP FUNCTION IF EXISTS queen.streams_reject_v1(TEXT, TEXT);
 
 SELECT queen.grant_added_table_v1(t.r_table::regclass, t.r_changes) FROM queen.runtime_tables_v1() AS t
-WHERE t.r_table IN ('queen.encrypting_names');
+WHERE t.r_table IN ('queen.encrypting_names', 'queen.log_share_limits');
 
 -- Before generation 9, retryDelay and maxSize applied only together with a flag. This sets those without it to 0, so that
 -- no queue changes its behaviour, and only then gives new queues a delay. The new functions give the converted values their
@@ -142,6 +151,20 @@ BEGIN
         UPDATE queen.system_state AS s SET value = jsonb_build_object('options', v_options, 'columns', queen.queue_columns_v1(v_options))
         WHERE s.key = 'queue_defaults' AND v_tenant IS NULL;
     END LOOP;
+END
+$$;
+
+-- trg_partitions_deleted_segments now deletes the cursors too. A round locks partitions before cursors, so this does the same.
+DO $$
+DECLARE
+    v_name NAME := (
+        SELECT c.conname FROM pg_catalog.pg_constraint AS c
+        WHERE c.conrelid = 'queen.log_consumers'::regclass AND c.confrelid = 'queen.log_partitions'::regclass LIMIT 1);
+BEGIN
+    IF v_name IS NOT NULL THEN
+        LOCK TABLE queen.log_partitions, queen.log_consumers;
+        EXECUTE format('ALTER TABLE queen.log_consumers DROP CONSTRAINT %I', v_name);
+    END IF;
 END
 $$;
 

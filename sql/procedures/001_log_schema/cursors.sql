@@ -108,7 +108,7 @@ RETURNS BOOLEAN
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-    RETURN (SELECT COALESCE(c.committed >= p_end, TRUE = ALL (queen.log_ack_below_v1(p_pid, c.committed, p_hashes)))
+    RETURN (SELECT COALESCE(c.committed >= p_end, TRUE = ALL (queen.log_ack_below_v1(queen.log_pid_v1(p_pid), c.committed, p_hashes)))
             FROM queen.log_consumer_of_v1(p_pid, p_group) AS c
             WHERE c.worker_id IS DISTINCT FROM p_worker
               AND (hashtext(p_worker) = ANY (c.superseded)) IS NOT TRUE) IS TRUE;
@@ -144,14 +144,14 @@ AS $$
         'or pop fewer messages; maxDeliveries gives such a message up', queen.log_expiries_v1(c))
 $$;
 
--- Lists the cursors whose leases keep expiring, unless they are paused or retention has deleted their batch.
+-- Lists the cursors whose leases keep expiring, unless they are paused or retention has deleted their batch. r_pid may be the id of a range.
 CREATE OR REPLACE FUNCTION queen.log_expiring_cursors_v1()
 RETURNS TABLE (r_tenant UUID, r_queue_id UUID, r_queue TEXT, r_group TEXT, r_pid UUID, r_partition TEXT, r_expiries INTEGER)
 LANGUAGE sql STABLE
 AS $$
-    SELECT q.tenant_id, q.id, q.name::TEXT, c.consumer_group, p.id, p.name, queen.log_expiries_v1(c)
+    SELECT q.tenant_id, q.id, q.name::TEXT, c.consumer_group, c.partition_id, p.name, queen.log_expiries_v1(c)
     FROM queen.log_consumers AS c
-    JOIN queen.log_partitions AS p ON p.id = c.partition_id
+    JOIN queen.log_partitions AS p ON p.id = queen.log_pid_v1(c.partition_id)
     JOIN queen.queues AS q ON q.id = p.queue_id
     WHERE queen.log_expiring_v1(c) AND c.attempt_offset >= p.log_start
       AND (q.has_pauses AND queen.log_paused_until_v1(q.id, c.consumer_group, p.name) > now()) IS NOT TRUE

@@ -78,7 +78,7 @@ BEGIN
     RETURN QUERY
     SELECT x.id, q.name::TEXT, x.name::TEXT
     FROM (
-        SELECT p.id, p.queue_id, p.name FROM queen.log_partitions AS p WHERE p.id = ANY (p_ids)
+        SELECT u.id, p.queue_id, p.name FROM unnest(p_ids) AS u (id) CROSS JOIN LATERAL queen.log_partition_of_v1(u.id) AS p
         UNION ALL
         SELECT d.id, (SELECT p.queue_id FROM queen.log_partition_of_v1(d.partition_id) AS p), '' FROM queen.log_dlq AS d WHERE d.id = ANY (p_ids)
         UNION ALL

@@ -18,7 +18,7 @@ BEGIN
         (SELECT z.paused_until FROM queen.log_pauses AS z
          WHERE z.queue_id = p_queue_id AND z.consumer_group = p_group AND z.partition_name IS NULL),
         (SELECT z.paused_until FROM queen.log_pauses AS z
-         WHERE z.queue_id = p_queue_id AND z.consumer_group = p_group AND z.partition_name = p_partition));
+         WHERE z.queue_id = p_queue_id AND z.consumer_group = p_group AND z.partition_name = queen.log_user_name_v1(p_partition)));
 END
 $$;
 
@@ -33,7 +33,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT CASE WHEN c.halted_offset IS NOT NULL THEN 'infinity'
                 WHEN p_pauses_or_limits THEN GREATEST(
-                    c.retry_at, queen.log_paused_until_v1(p_queue_id, p_group, p_partition), queen.log_limited_until_v1(p_queue_id, p_group, c.limited_until))
+                    c.retry_at, queen.log_paused_until_v1(p_queue_id, p_group, p_partition), queen.log_limited_until_v2(p_queue_id, p_group, p_partition, c.limited_until))
                 ELSE c.retry_at END
 $$;
 
@@ -54,11 +54,11 @@ BEGIN
     LOOP
         v_pids := ARRAY(SELECT c.partition_id FROM queen.log_consumers AS c WHERE c.consumer_group = p_group AND c.halted_offset IS NOT NULL LIMIT v_most);
         IF cardinality(v_pids) < v_most THEN
-            RETURN ARRAY(SELECT u.id FROM unnest(v_pids) AS u (id) WHERE (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = u.id) = p_queue_id);
+            RETURN ARRAY(SELECT DISTINCT p.id FROM unnest(v_pids) AS u (id) CROSS JOIN LATERAL queen.log_partition_of_v1(u.id) AS p WHERE p.queue_id = p_queue_id);
         END IF;
         v_pids := ARRAY(SELECT p.id FROM queen.log_partitions AS p WHERE p.queue_id = p_queue_id LIMIT v_most);
         IF cardinality(v_pids) < v_most THEN
-            RETURN ARRAY(SELECT u.id FROM unnest(v_pids) AS u (id) WHERE (SELECT c.halted_offset FROM queen.log_consumer_of_v1(u.id, p_group) AS c) IS NOT NULL);
+            RETURN ARRAY(SELECT u.id FROM unnest(v_pids) AS u (id) WHERE (SELECT (queen.log_shown_v1(c)).halted_offset FROM queen.log_consumer_of_v1(u.id, p_group) AS c) IS NOT NULL);
         END IF;
         v_most := 8 * v_most;
     END LOOP;
@@ -77,7 +77,7 @@ SET jit = off
 AS $$
 BEGIN
     UPDATE queen.log_consumers AS c
-    SET retry_at = NULL, halted_offset = NULL, failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL,
+    SET retry_at = CASE WHEN c.worker_id IS NULL THEN queen.log_due_again_v1(c.range_end, c.committed) END, halted_offset = NULL, failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL,
         batch_retry_count = 0, retry_counts = NULL,
         suspect_end = NULL, expired_offset = NULL, expired_count = NULL, given_up_offset = NULL,
         -- Acks find the start of a leased batch in attempt_offset.

@@ -62,11 +62,12 @@ AS $$
 $$;
 
 -- Returns one row for each partition and each group that has a position in it. r_next is the next
--- retained offset that the group needs. The columns from r_worker on are those of its cursor.
+-- retained offset that the group needs. The columns from r_worker on are those of its cursor, or of log_shown_v1.
+-- r_handlers comes from log_useful_handlers_v1.
 --
 -- The optional range of partition ids is a parameter, because the planner would not apply a caller's
 -- range to the cursors.
-CREATE OR REPLACE FUNCTION queen.log_readers_v2(p_first UUID DEFAULT NULL, p_last UUID DEFAULT NULL)
+CREATE OR REPLACE FUNCTION queen.log_readers_v3(p_first UUID DEFAULT NULL, p_last UUID DEFAULT NULL)
 RETURNS TABLE (
     r_tenant       UUID,
     r_queue_id     UUID,
@@ -84,13 +85,18 @@ RETURNS TABLE (
     r_consumed     BIGINT,
     r_halted       BOOLEAN,
     r_retry_at     TIMESTAMPTZ,
-    r_leased_until TIMESTAMPTZ
+    r_leased_until TIMESTAMPTZ,
+    r_handlers     BIGINT
 )
 LANGUAGE sql STABLE
 AS $$
     SELECT q.tenant_id, p.queue_id, c.consumer_group, p.id, p.name, p.log_start, p.last_offset, p.oldest_live_at,
            TRUE, c.committed, f.r_wanted, f.r_pending,
-           c.worker_id, c.total_consumed, c.halted_offset IS NOT NULL, c.retry_at, c.lease_expires_at
+           c.worker_id, queen.log_consumed_v1(c),
+           CASE WHEN c.assigned_end > c.committed THEN (queen.log_first_range_v1(p.id, c.consumer_group)).halted_offset ELSE c.halted_offset END IS NOT NULL,
+           CASE WHEN c.assigned_end > c.committed THEN (queen.log_first_range_v1(p.id, c.consumer_group)).retry_at ELSE c.retry_at END,
+           CASE WHEN c.assigned_end > c.committed THEN (queen.log_first_range_v1(p.id, c.consumer_group)).lease_expires_at ELSE c.lease_expires_at END,
+           queen.log_useful_handlers_v1(p.id, c.consumer_group, c.assigned_end > c.committed, c.halted_offset IS NOT NULL OR c.retry_at > now(), f.r_pending)
     FROM queen.queues AS q
     JOIN queen.log_partitions AS p ON p.queue_id = q.id
     JOIN queen.log_consumers AS c ON c.partition_id = p.id
@@ -99,7 +105,7 @@ AS $$
     UNION ALL
     SELECT l.r_tenant, l.queue_id, l.r_group, l.id, l.name, l.log_start, l.last_offset, l.oldest_live_at,
            FALSE, n.r_next - 1, f.r_wanted, f.r_pending,
-           NULL, 0::BIGINT, FALSE, NULL, NULL
+           NULL, 0::BIGINT, FALSE, NULL, NULL, queen.log_useful_handlers_v1(l.id, l.r_group, FALSE, FALSE, f.r_pending)
     FROM (
         SELECT s.r_tenant, s.r_group, s.r_at, p.*
         FROM queen.log_subscribers_v1() AS s
@@ -120,7 +126,7 @@ AS $$
     SELECT s.r_group, s.r_at FROM queen.log_subscribers_v1() AS s WHERE s.r_queue_id = p_queue_id OFFSET 0
 $$;
 
--- Returns the positions in some partitions, as log_readers_v2 does. It reads by key under any statistics.
+-- Returns the positions in some partitions, as log_readers_v3 does. It reads by key under any statistics.
 CREATE OR REPLACE FUNCTION queen.log_readers_of_v1(p_pids UUID[])
 RETURNS TABLE (r_pid UUID, r_group TEXT, r_committed BIGINT, r_leased_until TIMESTAMPTZ)
 LANGUAGE plpgsql STABLE ROWS 10

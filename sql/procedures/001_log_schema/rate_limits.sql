@@ -43,20 +43,24 @@ AS $$
         floor(extract(epoch FROM p_now - queen.rate_state_v1(p_until, p_rate, p_burst, p_now))::float8 * p_rate + 1e-9) + 1, 0), p_burst)::int END
 $$;
 
--- Returns the time until which a group must wait for its own limit or, given the state of a cursor, for that of the
--- partition. It returns NULL if it need not wait. It reads the clock itself, because a caller's earlier time would
+-- Returns the time until which a group must wait for its own limit or, given a partition and the state of its cursor, for those of the
+-- partition and its share. It returns NULL if it need not wait. It reads the clock itself, because a caller's earlier time would
 -- make the delivery of another broker look like a clock that was set back.
-CREATE OR REPLACE FUNCTION queen.log_limited_until_v1(p_queue_id UUID, p_group TEXT, p_cursor_until TIMESTAMPTZ)
+CREATE OR REPLACE FUNCTION queen.log_limited_until_v2(p_queue_id UUID, p_group TEXT, p_partition TEXT, p_cursor_until TIMESTAMPTZ)
 RETURNS TIMESTAMPTZ
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
-    l     queen.log_limits;
-    v_now TIMESTAMPTZ;
+    l       queen.log_limits;
+    v_share TIMESTAMPTZ;
+    v_now   TIMESTAMPTZ;
 BEGIN
     SELECT * INTO l FROM queen.log_limits AS x WHERE x.queue_id = p_queue_id AND x.consumer_group = p_group;
+    IF l.share_rate IS NOT NULL AND p_partition IS NOT NULL THEN
+        v_share := (queen.log_share_of_v1(l, p_partition)).limited_until;
+    END IF;
     v_now := clock_timestamp();
-    RETURN NULLIF(GREATEST(v_now, queen.rate_state_v1(l.limited_until, l.rate, l.burst, v_now),
+    RETURN NULLIF(GREATEST(v_now, queen.rate_state_v1(l.limited_until, l.rate, l.burst, v_now), queen.rate_state_v1(v_share, l.share_rate, l.share_burst, v_now),
                            queen.rate_state_v1(p_cursor_until, l.partition_rate, l.partition_burst, v_now)), v_now);
 END
 $$;
@@ -66,5 +70,6 @@ CREATE OR REPLACE FUNCTION queen.log_limits_json_v1(l queen.log_limits)
 RETURNS JSONB
 LANGUAGE sql STABLE
 AS $$
-    SELECT jsonb_build_object('ratePerSecond', l.rate, 'burst', l.burst, 'partitionRatePerSecond', l.partition_rate, 'partitionBurst', l.partition_burst)
+    SELECT jsonb_build_object('ratePerSecond', l.rate, 'burst', l.burst, 'partitionRatePerSecond', l.partition_rate, 'partitionBurst', l.partition_burst,
+        'maxRunning', l.max_running, 'shareMaxRunning', l.share_max_running, 'shareRatePerSecond', l.share_rate, 'shareBurst', l.share_burst)
 $$;

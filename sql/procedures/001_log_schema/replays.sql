@@ -246,15 +246,17 @@ $$;
 
 -- Returns the next offset that a group needs in a partition, and the numbers of retained and of pending messages. p_committed is
 -- NULL if it has no position. With a NULL group, it is that of the slowest one. The first four parameters are the partition's.
--- The planner inlines the function, so only a position in front of a replay costs a call.
+-- The planner inlines the function, so only a position in front of a replay or of unordered messages costs a call.
 CREATE OR REPLACE FUNCTION queen.log_pending_v1(
     p_pid UUID, p_log_start BIGINT, p_last BIGINT, p_replay_end BIGINT, p_group TEXT, p_committed BIGINT)
 RETURNS TABLE (r_wanted BIGINT, r_total BIGINT, r_pending BIGINT)
 LANGUAGE sql STABLE
 AS $$
-    SELECT CASE WHEN r.ahead THEN queen.log_first_pending_v1(p_pid, p_group, n.next) ELSE n.next END,
+    SELECT CASE WHEN r.unordered THEN COALESCE(lower(queen.log_unordered_pending_v1(p_pid, p_group, n.next, p_last, p_replay_end)), p_last + 1)
+                WHEN r.ahead THEN queen.log_first_pending_v1(p_pid, p_group, n.next) ELSE n.next END,
            greatest(p_last - p_log_start + 1, 0),
-           greatest(p_last - n.next + 1, 0) - CASE WHEN r.ahead THEN queen.log_count_not_pending_v1(p_pid, p_group, n.next) ELSE 0 END
+           CASE WHEN r.unordered THEN queen.log_count_offsets_v1(queen.log_unordered_pending_v1(p_pid, p_group, n.next, p_last, p_replay_end))
+                ELSE greatest(p_last - n.next + 1, 0) - CASE WHEN r.ahead THEN queen.log_count_not_pending_v1(p_pid, p_group, n.next) ELSE 0 END END
     FROM (SELECT greatest(p_committed + 1, p_log_start)) AS n (next),
-         LATERAL (SELECT p_replay_end IS NOT NULL AND p_replay_end >= n.next) AS r (ahead)
+         LATERAL (SELECT p_replay_end IS NOT NULL AND p_replay_end >= n.next, n.next <= p_last AND queen.log_unordered_v1(p_pid)) AS r (ahead, unordered)
 $$;

@@ -28,13 +28,21 @@ $$;
 
 -- For reading, in a FROM clause.
 
-CREATE OR REPLACE FUNCTION queen.log_partition_of_v1(p_pid UUID)
+CREATE OR REPLACE FUNCTION queen.log_partition_with_id_v1(p_pid UUID)
 RETURNS SETOF queen.log_partitions
 LANGUAGE sql STABLE
 AS $$
     SELECT p.* FROM queen.log_partitions AS p
     WHERE uuid_hash_extended(p.id, 0) = uuid_hash_extended(p_pid, 0) AND NULLIF(p.id = p_pid, FALSE) IS NOT NULL
     ORDER BY p.epoch DESC LIMIT 1
+$$;
+
+-- The same, but it also takes the id of a range.
+CREATE OR REPLACE FUNCTION queen.log_partition_of_v1(p_pid UUID)
+RETURNS SETOF queen.log_partitions
+LANGUAGE sql STABLE
+AS $$
+    SELECT * FROM queen.log_partition_with_id_v1(queen.log_pid_v1(p_pid))
 $$;
 
 CREATE OR REPLACE FUNCTION queen.log_partition_named_v1(p_queue_id UUID, p_name TEXT)

@@ -33,7 +33,7 @@ DECLARE
 BEGIN
     FOR pass IN 1 .. 2 LOOP
         v_pids := ARRAY(
-            SELECT p.id FROM queen.log_partitions AS p WHERE p.queue_id = ANY (p_queues) AND (p_partition IS NULL OR p.name = p_partition) LIMIT v_most + 1);
+            SELECT p.id FROM queen.log_partitions AS p WHERE p.queue_id = ANY (p_queues) AND (p_partition IS NULL OR p.name = ANY (queen.log_stored_names_v1(p_partition))) LIMIT v_most + 1);
         IF cardinality(v_pids) <= v_most THEN
             v_pids := ARRAY(
                 SELECT u.id FROM unnest(v_pids) AS u (id) WHERE (SELECT TRUE FROM queen.log_dlq AS d WHERE d.partition_id = u.id LIMIT 1) LIMIT c_most + 1);

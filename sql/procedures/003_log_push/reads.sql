@@ -16,7 +16,7 @@ AS $$
     FROM (
         SELECT g.base_offset, g.end_offset, g.created_at, g.blob
         FROM queen.log_segments AS g
-        WHERE g.partition_id = p_pid AND g.base_offset <= p_off
+        WHERE g.partition_id = queen.log_pid_v1(p_pid) AND g.base_offset <= p_off
         ORDER BY g.base_offset DESC
         LIMIT 1
     ) AS s
@@ -182,7 +182,7 @@ BEGIN
         SELECT array_agg(g.base_offset), array_agg(g.end_offset), array_agg(g.blob), v_bytes + COALESCE(sum(octet_length(g.blob)), 0)
         INTO r_bases, r_ends, r_blobs, v_bytes
         FROM queen.log_segments AS g
-        WHERE g.partition_id = p_pids[i] AND g.base_offset <= p_lasts[i]
+        WHERE g.partition_id = queen.log_pid_v1(p_pids[i]) AND g.base_offset <= p_lasts[i]
           AND g.base_offset >= COALESCE((SELECT h.r_base FROM queen.log_segment_at_v1(p_pids[i], p_firsts[i]) AS h), p_firsts[i]);
         RETURN NEXT;
         EXIT WHEN v_bytes >= p_bytes;

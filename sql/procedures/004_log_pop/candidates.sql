@@ -18,14 +18,38 @@ LANGUAGE sql STABLE
 AS $$
     SELECT CASE
         WHEN p_last_offset <= COALESCE(c.committed, -1) OR c.worker_id IS NOT NULL AND c.lease_expires_at >= p_now THEN NULL
+        WHEN c.assigned_end > c.committed THEN queen.log_ranges_claimable_at_v1(q, p_name, p_last_offset, c, p_skip_window, p_now)
         ELSE GREATEST(
             p_now,
             queen.log_held_until_v2(q.id, q.has_pauses OR q.has_limits, p_group, p_name, c),
-            CASE WHEN q.delayed_processing > 0 OR q.window_buffer > 0 AND p_skip_window IS NOT TRUE THEN
-                queen.log_next_delay_start_v1(p_pid, COALESCE(c.committed, -1) + 1,
-                    GREATEST(q.delayed_processing, CASE WHEN p_skip_window IS NOT TRUE THEN q.window_buffer END))
-                + make_interval(secs => GREATEST(q.delayed_processing, CASE WHEN p_skip_window IS NOT TRUE THEN q.window_buffer END))
-            END) END
+            queen.log_visible_at_v1(q, p_pid, COALESCE(c.committed, -1) + 1, p_skip_window)) END
+$$;
+
+-- Returns when windowBuffer and delayedProcessing release the message at an offset, or NULL without them. The body is inlined.
+CREATE OR REPLACE FUNCTION queen.log_visible_at_v1(q queen.queues, p_pid UUID, p_offset BIGINT, p_skip_window BOOLEAN)
+RETURNS TIMESTAMPTZ
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE WHEN q.delayed_processing > 0 OR q.window_buffer > 0 AND p_skip_window IS NOT TRUE THEN
+        queen.log_next_delay_start_v1(p_pid, p_offset, GREATEST(q.delayed_processing, CASE WHEN p_skip_window IS NOT TRUE THEN q.window_buffer END))
+        + make_interval(secs => GREATEST(q.delayed_processing, CASE WHEN p_skip_window IS NOT TRUE THEN q.window_buffer END)) END
+$$;
+
+-- log_claimable_at_v1 for a cursor with ranges, which can be claimed for its next message or for one of those.
+CREATE OR REPLACE FUNCTION queen.log_ranges_claimable_at_v1(
+    q queen.queues, p_name TEXT, p_last_offset BIGINT, c queen.log_consumers, p_skip_window BOOLEAN, p_now TIMESTAMPTZ)
+RETURNS TIMESTAMPTZ
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+    v_at TIMESTAMPTZ := CASE WHEN p_last_offset > c.assigned_end
+        THEN COALESCE(queen.log_visible_at_v1(q, c.partition_id, c.assigned_end + 1, p_skip_window), p_now) END;
+BEGIN
+    IF (v_at <= p_now) IS NOT TRUE THEN
+        v_at := LEAST(v_at, queen.log_ranges_due_v1(c));
+    END IF;
+    RETURN CASE WHEN v_at IS NOT NULL THEN GREATEST(p_now, v_at, queen.log_held_until_v2(q.id, q.has_pauses OR q.has_limits, c.consumer_group, p_name, c)) END;
+END
 $$;
 
 -- Finds a partition by its id, or else by its name in a queue. If both are given, the id counts only while it has
@@ -35,20 +59,20 @@ CREATE OR REPLACE FUNCTION queen.log_find_partition_v1(p_pid UUID, p_queue_id UU
 RETURNS TABLE (id UUID, name TEXT, last_offset BIGINT, log_start BIGINT, queue_id UUID)
 LANGUAGE sql STABLE
 AS $$
-    SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partition_of_v1(p_pid) AS x
+    SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partition_with_id_v1(p_pid) AS x
     WHERE p_name IS NULL OR x.name = p_name AND x.queue_id = p_queue_id
     UNION ALL
     SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partition_named_v1(p_queue_id, p_name) AS x
     LIMIT 1
 $$;
 
--- The same with the row of its queue.
+-- The same with the row of its queue. It also takes the id of a range.
 CREATE OR REPLACE FUNCTION queen.log_candidate_v1(p_pid UUID, p_queue_id UUID, p_name TEXT)
 RETURNS TABLE (id UUID, name TEXT, last_offset BIGINT, log_start BIGINT, queue queen.queues)
 LANGUAGE sql STABLE
 AS $$
     SELECT p.id, p.name, p.last_offset, p.log_start, (SELECT q FROM queen.queues AS q WHERE q.id = p.queue_id)
-    FROM queen.log_find_partition_v1(p_pid, p_queue_id, p_name) AS p
+    FROM queen.log_find_partition_v1(queen.log_pid_v1(p_pid), p_queue_id, p_name) AS p
     OFFSET 0
 $$;
 
@@ -102,46 +126,60 @@ $$;
 -- retention has deleted that, it is a replay for another group, maxDeliveries applies, or the group conflates. The
 -- row has the offset and its segment, and r_check has the values of log_check_deliveries_v1. There is no row if there
 -- is nothing to deliver.
+--
+-- p_cursor is p_pid or the id of a range. r_range_end is that of a range, and r_row its row if the batch starts with its first message.
 CREATE OR REPLACE FUNCTION queen.log_claim_start_v1(
-    q queen.queues, p_pid UUID, p_last_offset BIGINT, p_group TEXT, p_auto_ack BOOLEAN, p_conflate BOOLEAN, p_asked BOOLEAN, p_now TIMESTAMPTZ)
+    q queen.queues, p_pid UUID, p_cursor UUID, p_last_offset BIGINT, p_group TEXT, p_auto_ack BOOLEAN, p_conflate BOOLEAN, p_asked BOOLEAN,
+    p_skip_window BOOLEAN, p_now TIMESTAMPTZ)
 RETURNS TABLE (r_check TEXT, r_conflated BOOLEAN, r_first BIGINT, r_attempt INTEGER,
-               r_base BIGINT, r_count INTEGER, r_created_at TIMESTAMPTZ, r_clock_at TIMESTAMPTZ, r_key_id TEXT, r_blob BYTEA)
+               r_base BIGINT, r_count INTEGER, r_created_at TIMESTAMPTZ, r_clock_at TIMESTAMPTZ, r_key_id TEXT, r_blob BYTEA,
+               r_range_end BIGINT, r_row TID)
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
     c          queen.log_consumers;
+    v_next     BIGINT;
     v_only_for TEXT;
 BEGIN
-    SELECT * INTO STRICT c FROM queen.log_consumer_of_v1(p_pid, p_group);
-    SELECT GREATEST(c.committed + 1, g.base_offset), g.base_offset, g.end_offset - g.base_offset + 1, g.created_at, g.clock_at, g.key_id, g.blob, g.only_group
+    SELECT * INTO STRICT c FROM queen.log_consumer_of_v1(p_cursor, p_group);
+    v_next := GREATEST(c.committed, c.assigned_end) + 1;
+    -- The cursor was claimable, but an earlier call may have updated it, or one of its ranges was the reason.
+    IF c.halted_offset IS NOT NULL OR v_next > COALESCE(c.range_end, p_last_offset)
+       OR c.range_end IS NULL AND queen.log_visible_at_v1(q, p_pid, v_next, p_skip_window) > p_now THEN
+        RETURN;
+    END IF;
+    r_range_end := c.range_end;
+    SELECT GREATEST(v_next, g.base_offset), g.base_offset, g.end_offset - g.base_offset + 1, g.created_at, g.clock_at, g.key_id, g.blob, g.only_group
     INTO r_first, r_base, r_count, r_created_at, r_clock_at, r_key_id, r_blob, v_only_for
     FROM queen.log_segments AS g
-    WHERE g.partition_id = p_pid AND g.end_offset > c.committed AND g.base_offset >= COALESCE((
-        SELECT h.base_offset FROM queen.log_segments AS h WHERE h.partition_id = p_pid AND h.base_offset <= c.committed + 1
+    WHERE g.partition_id = p_pid AND g.end_offset >= v_next AND g.base_offset >= COALESCE((
+        SELECT h.base_offset FROM queen.log_segments AS h WHERE h.partition_id = p_pid AND h.base_offset <= v_next
         ORDER BY h.base_offset DESC LIMIT 1), 0)
     ORDER BY g.base_offset LIMIT 1;
-    IF NOT FOUND THEN
-        -- If retention has emptied the partition, move the cursor to the end of the log.
+    IF NOT FOUND OR r_first > c.range_end THEN
+        -- If retention has emptied the partition or the range, move the cursor to its end.
         IF row_security_active('queen.log_segments'::regclass) THEN
             PERFORM queen.require_visible_rows_v1();
         END IF;
-        UPDATE queen.log_consumers AS l SET committed = p_last_offset, gaps = queen.log_gaps_after_v1(l.gaps, l.committed, p_last_offset + 1)
-        WHERE l.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pid, p_group) AS n) AND NOT EXISTS (SELECT FROM queen.log_segments AS s WHERE s.partition_id = p_pid);
+        IF c.range_end IS NOT NULL THEN
+            PERFORM queen.log_assigned_v1(p_pid, p_group, p_cursor, FALSE, c.range_end + 1, c.range_end, NULL, NULL, p_now);
+        ELSIF NOT EXISTS (SELECT FROM queen.log_segments AS s WHERE s.partition_id = p_pid) THEN
+            PERFORM queen.log_pass_undeliverable_v1(p_pid, p_group, p_last_offset + 1, p_last_offset);
+        END IF;
         RETURN;
     ELSIF v_only_for <> p_group THEN
-        -- The cursor moves first, because acks take a lease to cover all offsets after it. See 005_log_ack/ack.sql for the lock.
-        PERFORM FROM queen.log_partitions AS p WHERE queen.log_is_partition_v1(p, p_pid) ORDER BY p.epoch DESC LIMIT 1 FOR KEY SHARE SKIP LOCKED;
-        r_check := CASE WHEN FOUND THEN 'updated' ELSE 'locked' END;
-        UPDATE queen.log_consumers AS l SET committed = queen.log_step_over_v1(p_pid, p_group, r_first) - 1,
-            gaps = queen.log_gaps_after_v1(l.gaps, l.committed, r_first)
-        WHERE l.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pid, p_group) AS n) AND r_check = 'updated';
+        -- The cursor moves first, because acks take a lease to cover all offsets after it.
+        PERFORM queen.log_pass_undeliverable_v1(p_pid, p_group, r_first, queen.log_step_over_v1(p_pid, p_group, r_first) - 1);
+        r_check := 'updated';
         RETURN NEXT;
         RETURN;
+    ELSIF c.range_end IS NOT NULL AND r_first = v_next THEN
+        r_row := (SELECT n.r_row FROM queen.log_cursor_row_v1(p_cursor, p_group) AS n);
     END IF;
     r_attempt := queen.log_next_attempt_v1(c.attempt_offset, c.attempt_count, r_first, p_auto_ack);
 
     IF queen.log_suspect_v1(q.max_deliveries, c) THEN
-        r_check := queen.log_check_deliveries_v1(p_pid, p_group);
+        r_check := queen.log_check_deliveries_v1(p_cursor, p_group);
     END IF;
     IF p_conflate AND COALESCE(r_check, 'alone') = 'alone' AND COALESCE(queen.log_conflates_v1(q.tenant_id, q.id, p_group), p_asked) THEN
         SELECT TRUE, n.r_base + n.r_count - 1, n.r_attempt, n.r_base, n.r_count, n.r_created_at, '-infinity', n.r_key_id, n.r_blob

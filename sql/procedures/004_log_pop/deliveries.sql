@@ -2,8 +2,7 @@
 -- a lease expires, so the next claim does this work. An ack that comes first ends the lease, which then
 -- does not count. All state is keyed by offset, so acks need not reset it.
 --
--- Locks: the caller holds the cursor. The claim updates it a second time, so the partition row is taken
--- FOR KEY SHARE SKIP LOCKED (see 005_log_ack/ack.sql).
+-- Locks: the caller holds the cursor.
 
 -- Reports whether a claim must call log_check_deliveries_v1 for a cursor that it has locked. Any lease
 -- on such a cursor has expired. The body is a single expression, so that the planner inlines it.
@@ -20,7 +19,6 @@ $$;
 --   updated   read the cursor again
 --   alone     deliver one message, in a response of its own
 --   given up  skip the partition and report it, so that a broker stores the dead letter
---   locked    skip the partition, which is being deleted
 CREATE OR REPLACE FUNCTION queen.log_check_deliveries_v1(p_pid UUID, p_group TEXT)
 RETURNS TEXT
 LANGUAGE plpgsql VOLATILE
@@ -34,13 +32,12 @@ DECLARE
 BEGIN
     SELECT * INTO STRICT c FROM queen.log_consumer_of_v1(p_pid, p_group);
     IF c.given_up_offset > c.committed THEN
+        -- As in log_due_at_v1, only another broker may be able to store the dead letter.
+        UPDATE queen.log_consumers AS l SET retry_at = clock_timestamp() + INTERVAL '1 second'
+        WHERE c.range_end IS NOT NULL AND l.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pid, p_group) AS n);
         RETURN 'given up';
     END IF;
-    SELECT p.queue_id, p.log_start INTO v_queue, v_start
-    FROM queen.log_partitions AS p WHERE queen.log_is_partition_v1(p, p_pid) ORDER BY p.epoch DESC LIMIT 1 FOR KEY SHARE SKIP LOCKED;
-    IF NOT FOUND THEN
-        RETURN 'locked';
-    END IF;
+    SELECT p.queue_id, p.log_start INTO v_queue, v_start FROM queen.log_partition_of_v1(p_pid) AS p;
     SELECT * INTO q FROM queen.queues AS x WHERE x.id = v_queue;
 
     IF c.worker_id IS NOT NULL THEN
@@ -80,6 +77,7 @@ BEGIN
         expiries = CASE WHEN v_exhausted IS NOT TRUE THEN c.expiries END, first_expiry_at = CASE WHEN v_exhausted IS NOT TRUE THEN c.first_expiry_at END,
         failed_at = c.failed_at, failed_attempts = c.failed_attempts, last_error = c.last_error, sealed_error = c.sealed_error,
         halted_offset = c.halted_offset, given_up_offset = c.given_up_offset,
+        retry_at = CASE WHEN c.range_end IS NULL OR c.range_end > c.committed AND c.halted_offset IS NULL THEN l.retry_at END,
         committed = c.committed, skipped = c.skipped, total_consumed = c.total_consumed, batch_retry_count = c.batch_retry_count
     WHERE l.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pid, p_group) AS n);
     RETURN 'updated';
@@ -94,9 +92,9 @@ AS $$
 BEGIN
     RETURN (
         SELECT jsonb_build_object('givenUp', jsonb_agg(jsonb_build_object(
-                   'queue', (p.queue).name, 'partition', p.name, 'partitionId', p.id, 'offset', c.given_up_offset, 'error', c.last_error)))
+                   'queue', (p.queue).name, 'partition', p.name, 'partitionId', x.pid, 'offset', c.given_up_offset, 'error', c.last_error)))
         FROM unnest(p_pids) AS x (pid)
         CROSS JOIN LATERAL queen.log_candidate_v1(x.pid, NULL, NULL) AS p
-        CROSS JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c);
+        CROSS JOIN LATERAL queen.log_consumer_of_v1(x.pid, p_group) AS c);
 END
 $$;

@@ -12,14 +12,14 @@ RETURNS TABLE (r_until TIMESTAMPTZ, r_some BOOLEAN)
 LANGUAGE sql STABLE
 AS $$
     SELECT CASE WHEN p_pauses_or_limits THEN NULLIF(GREATEST(
-               queen.log_paused_until_v1(p_queue_id, p_group, NULL), queen.log_limited_until_v1(p_queue_id, p_group, NULL), p_now), p_now) END,
+               queen.log_paused_until_v1(p_queue_id, p_group, NULL), queen.log_limited_until_v2(p_queue_id, p_group, NULL, NULL), p_now), p_now) END,
            CASE WHEN p_pauses_or_limits THEN queen.log_paused_or_limited_v1(p_queue_id, p_group) ELSE FALSE END
     OFFSET 0
 $$;
 
 -- Returns what a search of one queue at p_now needs: the watermark from which it reads, the time of the
 -- last empty scan, and its p_pauses_or_limits for log_held_until_v2. There is no row while the group is held
--- in the whole queue. The function is inlined into lateral joins.
+-- in the whole queue, or runs as many messages as it may. The function is inlined into lateral joins.
 CREATE OR REPLACE FUNCTION queen.log_search_scope_v3(p_queue_id UUID, p_pauses_or_limits BOOLEAN, p_group TEXT, p_now TIMESTAMPTZ)
 RETURNS TABLE (r_since TIMESTAMPTZ, r_verified TIMESTAMPTZ, r_pauses_or_limits BOOLEAN)
 LANGUAGE sql STABLE
@@ -28,7 +28,7 @@ AS $$
            COALESCE(w.updated_at, '-infinity'), z.r_some
     FROM queen.log_group_holds_v1(p_queue_id, p_pauses_or_limits, p_group, p_now) AS z
     LEFT JOIN queen.consumer_watermarks AS w ON w.queue_id = p_queue_id AND w.consumer_group = p_group
-    WHERE z.r_until IS NULL
+    WHERE z.r_until IS NULL AND CASE WHEN z.r_some THEN queen.log_group_full_until_v1(p_queue_id, p_group) END IS NULL
 $$;
 
 -- Returns the latest limited_until that a partition can have at p_now under its group's limit, or NULL without one.
@@ -100,6 +100,10 @@ BEGIN
     FOR l IN SELECT * FROM queen.log_limits AS x WHERE x.queue_id = ANY (p_queue_ids) AND x.consumer_group = p_group LOOP
         IF l.rate IS NOT NULL AND l.limited_until > p_now THEN
             v_next := LEAST(v_next, l.limited_until);
+        END IF;
+        IF l.share_rate IS NOT NULL THEN
+            SELECT LEAST(v_next, min(s.limited_until)) INTO v_next FROM queen.log_share_limits AS s
+            WHERE s.queue_id = l.queue_id AND s.consumer_group = p_group AND s.limited_until > p_now;
         END IF;
         IF l.partition_rate IS NOT NULL THEN
             SELECT LEAST(v_next, min(c.limited_until)) INTO v_next

@@ -38,7 +38,7 @@ BEGIN
         IF queen.log_paused_until_v1(v_queue, p_group, NULL) > v_limit THEN
             RETURN;
         END IF;
-        v_limited := queen.log_limited_until_v1(v_queue, p_group, NULL);
+        v_limited := queen.log_limited_until_v2(v_queue, p_group, NULL, NULL);
     END IF;
     v_from := queen.log_seeding_from_v1(v_queue, p_group);
     RETURN QUERY
@@ -115,7 +115,7 @@ BEGIN
         FROM (
             SELECT u.pid FROM (SELECT unnest(written.pids), unnest(written.offsets)) AS u (pid, last_offset)
             WHERE u.last_offset > COALESCE((
-                SELECT k.committed FROM queen.log_consumer_of_v1(u.pid, p_groups[r.ord]) AS k), -1)
+                SELECT GREATEST(k.committed, k.assigned_end) FROM queen.log_consumer_of_v1(u.pid, p_groups[r.ord]) AS k), -1)
             OFFSET 0) AS pending
         CROSS JOIN LATERAL queen.log_partition_of_v1(pending.pid) AS p
         LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_groups[r.ord]) AS c ON TRUE
@@ -173,9 +173,9 @@ BEGIN
                row_number() OVER (PARTITION BY g.name, p.queue_id ORDER BY c.retry_at <= v_now, c.retry_at) AS place
         FROM (SELECT DISTINCT x FROM unnest(p_groups) AS x) AS g (name)
         CROSS JOIN LATERAL (
-            SELECT x.partition_id, x.retry_at FROM queen.log_consumers AS x
+            SELECT queen.log_pid_v1(x.partition_id) AS partition_id, max(x.retry_at) AS retry_at FROM queen.log_consumers AS x
             WHERE x.consumer_group = g.name AND x.retry_at >= v_now - make_interval(secs => p_seconds)
-              AND x.retry_at <= v_now + make_interval(secs => LEAST(p_ahead, 2)) OFFSET 0) AS c
+              AND x.retry_at <= v_now + make_interval(secs => LEAST(p_ahead, 2)) GROUP BY 1) AS c
         CROSS JOIN LATERAL queen.log_partition_of_v1(c.partition_id) AS p
     ), named AS (
         SELECT d.list_no, d.name FROM unnest(p_doubt_rings, p_doubt_names) AS d (list_no, name)

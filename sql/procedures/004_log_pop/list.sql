@@ -5,7 +5,7 @@
 -- Describes what a list pop did not deliver. Members without a value are left out.
 --   unseeded    the group is not registered on the queue; a wildcard pop registers it
 --   conflation  the group conflates
---   skipped     the candidates that were examined and not served, as in log_claim_skipped_v1
+--   skipped     the candidates that were examined and not served, and with p_range_size the unordered ones, as in log_claim_skipped_v1
 --   givenUp     as in log_given_up_v1
 CREATE OR REPLACE FUNCTION queen.log_pop_report_v1(
     p_queue_id UUID, p_group TEXT, p_partitions TEXT[], p_skip_window BOOLEAN, p_unseeded BOOLEAN, p_conflated BOOLEAN,
@@ -44,7 +44,7 @@ CREATE OR REPLACE FUNCTION queen.log_pop_list_v4(
     p_tenant UUID, p_group TEXT, p_worker TEXT, p_concurrent BOOLEAN, p_budget INTEGER, p_max_bytes BIGINT, p_lease_seconds INTEGER,
     p_auto_ack BOOLEAN, p_max_partitions INTEGER, p_sub_mode TEXT, p_sub_from TEXT, p_conflated_max INTEGER, p_asked BOOLEAN,
     p_known_pids UUID[], p_known_bases BIGINT[], p_known_times TIMESTAMPTZ[], p_max_stored BIGINT,
-    p_queue TEXT, p_partitions TEXT[], p_pids UUID[], p_skip_window BOOLEAN, p_worker_name TEXT DEFAULT NULL)
+    p_queue TEXT, p_partitions TEXT[], p_pids UUID[], p_skip_window BOOLEAN, p_worker_name TEXT DEFAULT NULL, p_range_size INTEGER DEFAULT NULL)
 RETURNS TABLE (r_ord INTEGER, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGER,
                r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_blob BYTEA,
                r_report JSONB)
@@ -85,10 +85,12 @@ BEGIN
     FOR r_ord, r_pid, r_last_offset, r_attempt, r_base, r_start_idx, r_take, r_msg_count, r_created_at, r_blob, v_given_up, r_report IN
         SELECT * FROM queen.log_claim_v2(v_found.queue, p_group, p_pids, p_partitions, p_skip_window, p_worker, p_concurrent,
             p_budget, p_max_bytes, p_lease_seconds, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from, v_conflated, FALSE,
-            p_known_pids, p_known_bases, p_known_times, p_max_stored, p_worker_name)
+            p_known_pids, p_known_bases, p_known_times, p_max_stored, p_worker_name, p_range_size)
     LOOP
         EXIT WHEN r_pid IS NULL;
-        v_served := array_append(v_served, r_ord);
+        IF p_range_size IS NULL OR NOT queen.log_unordered_v1(r_pid) THEN
+            v_served := array_append(v_served, r_ord);
+        END IF;
         RETURN NEXT;
     END LOOP;
 

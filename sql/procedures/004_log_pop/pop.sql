@@ -13,15 +13,13 @@
 -- Locks: a pop never waits for another transaction, so it may visit partitions in any order.
 --
 --   log_consumers rows           FOR UPDATE SKIP LOCKED
---   log_partitions, queues rows  FOR KEY SHARE SKIP LOCKED, ascending by id, before the foreign key
---                                of a new row takes the same lock. This conflicts with the cleanup's
---                                FOR UPDATE, but not with a push's FOR NO KEY UPDATE.
+--   log_partitions, queues rows  FOR KEY SHARE SKIP LOCKED, ascending by id, before a row that refers
+--                                to them is inserted. This conflicts with the cleanup's FOR UPDATE, but
+--                                not with a push's FOR NO KEY UPDATE.
 --   consumer_watermarks rows     FOR UPDATE SKIP LOCKED
 --   advisory locks               tried, never waited for
 --
--- There are two exceptions. Creating a queue or a partition waits, holding no cursor, for a push that
--- creates the same one. A pop that follows an ack in one transaction may wait for the cleanup
--- (see 005_log_ack/ack.sql).
+-- The exception is creating a queue or a partition, which waits, holding no cursor, for a push that creates the same one.
 -- A pop that is empty because it skipped a lock reports that (log_pop_outlook_v1), and the broker
 -- retries it in a new transaction.
 --

@@ -16,11 +16,12 @@ CREATE OR REPLACE FUNCTION queen.log_unheld_pending_v2(
 RETURNS TABLE (r_pending BIGINT, r_leased_until TIMESTAMPTZ)
 LANGUAGE sql STABLE
 AS $$
-    SELECT p.last_offset - GREATEST(COALESCE(c.committed, -1), p.log_start - 1), CASE WHEN c.worker_id IS NOT NULL THEN c.lease_expires_at END
+    SELECT GREATEST(p.last_offset - GREATEST(c.committed, c.assigned_end, p.log_start - 1), (c.assigned_end > c.committed)::INT),
+           CASE WHEN c.worker_id IS NOT NULL THEN c.lease_expires_at END
     FROM queen.log_partitions AS p
     LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
     WHERE p.queue_id = p_queue_id AND queen.log_written_since_v1(p.last_write_at, p.written_at, p_since - interval '2 minutes')
-      AND p.last_offset > COALESCE(c.committed, -1)
+      AND COALESCE(queen.log_worth_claim_v1(c, p.last_offset, p_now), p.last_offset >= 0)
       AND CASE WHEN c.limited_until > p_now AND c.limited_until <= (SELECT queen.log_limit_horizon_v1(p_queue_id, p_group, p_now)) THEN FALSE
                ELSE (queen.log_held_until_v2(p_queue_id, p_pauses_or_limits, p_group, p.name, c) > p_now) IS NOT TRUE END
 $$;
@@ -80,10 +81,10 @@ SET jit = off
 AS $$
 BEGIN
     RETURN COALESCE((
-        SELECT c.partition_id IS NULL OR p.last_offset > GREATEST(c.committed, p.log_start - 1)
-               AND (queen.log_held_until_v2(q.id, q.has_pauses OR q.has_limits, p_group, p.name, c) > statement_timestamp()) IS NOT TRUE
+        SELECT bool_or(c.partition_id IS NULL OR p.last_offset >= p.log_start AND queen.log_worth_claim_v1(c, p.last_offset, statement_timestamp())
+               AND (queen.log_held_until_v2(q.id, q.has_pauses OR q.has_limits, p_group, p.name, c) > statement_timestamp()) IS NOT TRUE)
         FROM queen.queues AS q
-        CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, p_partition) AS p
+        CROSS JOIN LATERAL queen.log_logs_named_v1(q.id, p_partition) AS p
         LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
         WHERE q.tenant_id = p_tenant AND q.name = p_queue), TRUE);
 END
@@ -104,16 +105,20 @@ DECLARE
     v_now TIMESTAMPTZ := statement_timestamp();
 BEGIN
     RETURN QUERY
-    SELECT x.ord::int, (x.held_until > v_now) IS NOT TRUE, (x.held_until > v_now) IS TRUE, queen.log_wait_us_v1(x.held_until, v_now)
+    SELECT x.ord::int, bool_or(x.pending AND (x.held_until > v_now) IS NOT TRUE),
+           bool_and((x.held_until > v_now) IS TRUE),
+           queen.log_wait_us_v1(min(NULLIF(GREATEST(x.held_until, x.ranges_due, v_now), v_now)), v_now)
     FROM (
-        SELECT u.ord, c.partition_id IS NULL OR p.last_offset > GREATEST(c.committed, p.log_start - 1) AS pending,
-               CASE WHEN c.partition_id IS NOT NULL THEN queen.log_held_until_v2(q.id, q.has_pauses OR q.has_limits, u.grp, u.name, c) END AS held_until
+        SELECT u.ord, c.partition_id IS NULL OR p.last_offset >= p.log_start AND queen.log_worth_claim_v1(c, p.last_offset, v_now) AS pending,
+               CASE WHEN c.partition_id IS NOT NULL THEN queen.log_held_until_v2(q.id, q.has_pauses OR q.has_limits, u.grp, u.name, c) END AS held_until,
+               CASE WHEN queen.log_has_ranges_v1(c) THEN queen.log_ranges_due_v1(c) END AS ranges_due
         FROM unnest(p_tenants, p_queues, p_partitions, p_groups) WITH ORDINALITY AS u (tenant, queue, name, grp, ord)
         JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
-        CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p
+        CROSS JOIN LATERAL queen.log_logs_named_v1(q.id, u.name) AS p
         LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, u.grp) AS c ON TRUE
         OFFSET 0) AS x
-    WHERE x.pending OR x.held_until > v_now;
+    GROUP BY x.ord
+    HAVING bool_or(x.pending OR GREATEST(x.held_until, x.ranges_due) > v_now);
 END
 $$;
 

@@ -5,8 +5,7 @@
 -- (invariant one-claim-rule). It shares its transaction with pushes and acks, so it leaves every other request
 -- to that function instead of raising an error.
 --
--- Locks: those of register_writer_v1 and log_hold_groups_v1, and log_consumers rows FOR UPDATE SKIP LOCKED. A cursor that the transaction has
--- already updated also needs its partition row FOR KEY SHARE, which lock_timeout bounds.
+-- Locks: those of register_writer_v1 and log_hold_groups_v1, and log_consumers rows FOR UPDATE SKIP LOCKED.
 
 -- The next three functions are the rule. They are inlined into the statements of log_pop_round_v2.
 
@@ -36,7 +35,7 @@ AS $$
            queen.log_next_attempt_v1(k.attempt_offset, k.attempt_count, k.committed + 1, p_auto_ack),
            CASE WHEN k.worker_id IS NOT NULL THEN (k.lease_expires_at > p_now) IS NOT TRUE
                 ELSE k.batch_retry_count > 0 OR (GREATEST(k.suspect_end, k.given_up_offset) > k.committed) IS TRUE END
-           OR k.retry_at IS NOT NULL OR k.halted_offset IS NOT NULL
+           OR k.retry_at IS NOT NULL OR k.halted_offset IS NOT NULL OR queen.log_unordered_v1(k.partition_id)
     FROM queen.log_consumers AS k
     WHERE queen.log_key_v1(k.partition_id, k.consumer_group) = queen.log_key_v1(p_pid, p_group)
       AND NULLIF(k.partition_id = p_pid AND k.consumer_group = p_group, FALSE) IS NOT NULL
@@ -55,8 +54,7 @@ AS $$
     SELECT CASE WHEN NOT p_auto_ack THEN p_worker END,
            CASE WHEN NOT p_auto_ack THEN p_next + p_take - 1 END,
            CASE WHEN NOT p_auto_ack THEN p_now END,
-           CASE WHEN NOT p_auto_ack THEN p_now + make_interval(secs =>
-               CASE WHEN p_seconds > 0 THEN p_seconds WHEN p_queue_seconds > 0 THEN p_queue_seconds ELSE 60 END) END,
+           CASE WHEN NOT p_auto_ack THEN queen.log_lease_end_v1(p_now, p_seconds, p_queue_seconds) END,
            CASE WHEN NOT p_auto_ack THEN p_apart AND p_take = 1 AND NOT p_concurrent END,
            p_concurrent,
            CASE WHEN NOT p_auto_ack THEN NULLIF(p_worker_name, '') END,
@@ -134,7 +132,7 @@ BEGIN
                 SELECT r.n, r.consumer_group, r.lease_time, p.*, LEAST(p_stored_counts[r.n], p_budgets[r.n]) AS take
                 FROM queen.log_round_requests_v1(p_tenants, p_queues, p_groups, p_group_ends) AS r
                 CROSS JOIN LATERAL queen.log_partition_pushed_v1(r.queue_id, p_names[p_ends[r.n]]) AS p
-                WHERE p_stored_bytes[r.n] + c_overhead * p_stored_counts[r.n] <= p_max_bytes[r.n]
+                WHERE p_stored_bytes[r.n] + c_overhead * p_stored_counts[r.n] <= p_max_bytes[r.n] AND NOT queen.log_unordered_v1(p.id)
                   AND queen.log_key_v1(p.id, r.consumer_group) = ANY (ARRAY(SELECT c.key FROM firsts AS c))
             ), created AS (
                 INSERT INTO queen.log_consumers (

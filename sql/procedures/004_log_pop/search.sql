@@ -5,12 +5,12 @@
 -- was claimed those of log_keep_cursor_v1 or log_pop_empty_scan_v1.
 
 -- Calls log_claim_v2 under the planner's settings that it needs, which would not suit the search for candidates.
--- The first slice of a partition has the names of that and of its queue in r_report, besides its r_history. The final
+-- The first slice of a batch has the names of its partition and its queue in r_report, besides its r_history. The final
 -- row has only r_report, with log_given_up_v1, and with log_pop_outlook_v1 if nothing was claimed.
 CREATE OR REPLACE FUNCTION queen.log_claim_found_v1(
     p_pids UUID[], p_group TEXT, p_worker TEXT, p_worker_name TEXT, p_concurrent BOOLEAN, p_budget INTEGER, p_max_bytes BIGINT, p_lease_seconds INTEGER,
     p_auto_ack BOOLEAN, p_max_partitions INTEGER, p_sub_mode TEXT, p_sub_from TEXT, p_conflate BOOLEAN, p_asked BOOLEAN,
-    p_known_pids UUID[], p_known_bases BIGINT[], p_known_times TIMESTAMPTZ[], p_max_stored BIGINT)
+    p_known_pids UUID[], p_known_bases BIGINT[], p_known_times TIMESTAMPTZ[], p_max_stored BIGINT, p_range_size INTEGER)
 RETURNS TABLE (r_ord INTEGER, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGER,
                r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_blob BYTEA,
                r_report JSONB)
@@ -29,16 +29,14 @@ BEGIN
         SELECT * FROM queen.log_claim_v2(
             (SELECT q FROM queen.queues AS q WHERE q.id = (SELECT p.queue_id FROM queen.log_partition_of_v1(p_pids[1]) AS p)),
             p_group, p_pids, NULL, FALSE, p_worker, p_concurrent, p_budget, p_max_bytes, p_lease_seconds, p_auto_ack, p_max_partitions,
-            p_sub_mode, p_sub_from, p_conflate, p_asked, p_known_pids, p_known_bases, p_known_times, p_max_stored, p_worker_name)
+            p_sub_mode, p_sub_from, p_conflate, p_asked, p_known_pids, p_known_bases, p_known_times, p_max_stored, p_worker_name, p_range_size)
     LOOP
         EXIT WHEN r_pid IS NULL;
-        IF r_pid IS DISTINCT FROM v_named THEN
+        IF r_pid IS DISTINCT FROM v_named OR r_report IS NOT NULL THEN
             SELECT COALESCE(r_report, '{}') || jsonb_build_object(
                        'partition', p.name, 'queue', (SELECT q.name FROM queen.queues AS q WHERE q.id = p.queue_id))
             INTO r_report FROM queen.log_partition_of_v1(r_pid) AS p;
             v_named := r_pid;
-        ELSE
-            r_report := NULL;
         END IF;
         RETURN NEXT;
     END LOOP;
@@ -65,7 +63,7 @@ $$;
 -- log_claim_found_v1 and those of these that are TRUE:
 --   conflation      the group conflates on all of the queues
 --   someConflation  it conflates on at least one
---   unregistered    see log_pop_partition_v1, log_pop_queue_v1 and log_pop_labels_v1
+--   unregistered    see log_pop_partition_v2, log_pop_queue_v1 and log_pop_labels_v1
 --   seeding         pages of its cursors are pending
 --
 -- work_mem is large enough for the largest response, which would otherwise need a temporary file that a full disk rejects.
@@ -73,7 +71,8 @@ CREATE OR REPLACE FUNCTION queen.log_pop_search_v1(
     p_tenant UUID, p_group TEXT, p_worker TEXT, p_concurrent BOOLEAN, p_budget INTEGER, p_max_bytes BIGINT, p_lease_seconds INTEGER,
     p_auto_ack BOOLEAN, p_max_partitions INTEGER, p_sub_mode TEXT, p_sub_from TEXT, p_conflated_max INTEGER, p_asked BOOLEAN,
     p_known_pids UUID[], p_known_bases BIGINT[], p_known_times TIMESTAMPTZ[], p_max_stored BIGINT,
-    p_queue TEXT, p_partition TEXT, p_namespace TEXT, p_task TEXT, p_waited BOOLEAN, p_worker_name TEXT DEFAULT NULL)
+    p_queue TEXT, p_partition TEXT, p_namespace TEXT, p_task TEXT, p_waited BOOLEAN, p_worker_name TEXT DEFAULT NULL,
+    p_range_size INTEGER DEFAULT NULL)
 RETURNS TABLE (r_ord INTEGER, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGER,
                r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_blob BYTEA,
                r_report JSONB)
@@ -108,8 +107,8 @@ BEGIN
         PERFORM queen.require_active_tenant_v1(p_tenant);
     END IF;
     IF p_partition IS NOT NULL THEN
-        SELECT x.p_sub_mode, x.p_sub_from, ARRAY[x.r_pid], x.r_new, x.r_new IS NULL INTO p_sub_mode, p_sub_from, v_pids, v_new, v_unregistered
-        FROM queen.log_pop_partition_v1(p_tenant, p_queue, p_partition, p_group, p_waited, p_sub_mode, p_sub_from) AS x;
+        SELECT x.p_sub_mode, x.p_sub_from, x.r_pids, x.r_new, x.r_new IS NULL INTO p_sub_mode, p_sub_from, v_pids, v_new, v_unregistered
+        FROM queen.log_pop_partition_v2(p_tenant, p_queue, p_partition, p_group, p_waited, p_sub_mode, p_sub_from) AS x;
     ELSIF p_queue IS NOT NULL THEN
         SELECT * INTO v_queues, v_unregistered FROM queen.log_pop_queue_v1(p_tenant, p_queue, p_group, p_sub_mode, p_sub_from, p_asked, p_waited);
     ELSE
@@ -126,7 +125,7 @@ BEGIN
         END IF;
         FOR r_ord, r_pid, r_last_offset, r_attempt, r_base, r_start_idx, r_take, r_msg_count, r_created_at, r_blob, r_report IN
             SELECT * FROM queen.log_claim_found_v1(v_pids, p_group, p_worker, p_worker_name, p_concurrent, p_budget, p_max_bytes, p_lease_seconds, p_auto_ack,
-                p_max_partitions, p_sub_mode, p_sub_from, v_any, p_asked, p_known_pids, p_known_bases, p_known_times, p_max_stored)
+                p_max_partitions, p_sub_mode, p_sub_from, v_any, p_asked, p_known_pids, p_known_bases, p_known_times, p_max_stored, p_range_size)
         LOOP
             EXIT WHEN r_pid IS NULL;
             v_empty := FALSE;

@@ -27,7 +27,7 @@ BEGIN
 END
 $$;
 
--- Divides the allowance of a group among the candidates of a claim, so that one partition does not get a whole burst.
+-- Divides the allowance of a group, or the ranges of a pop, among the candidates of a claim, so that one partition does not get all.
 -- It returns for each candidate its part of what the earlier ones have left. Shares count even if the claim can take only
 -- p_max_partitions, because the next claim is theirs.
 CREATE OR REPLACE FUNCTION queen.log_allowance_parts_v1(q queen.queues, p_pids UUID[], p_names TEXT[], p_max_partitions INTEGER)
@@ -45,4 +45,12 @@ BEGIN
             WHERE q.fairness_separator <> '' OR p_max_partitions <= 0 OR u.ord <= p_max_partitions) AS c
         ORDER BY c.ord);
 END
+$$;
+
+-- Returns a part of a number, rounded up. A NULL part is the whole. The factor absorbs rounding errors. The body is inlined.
+CREATE OR REPLACE FUNCTION queen.log_part_of_v1(p_whole INTEGER, p_part FLOAT8)
+RETURNS INTEGER
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT ceil(p_whole * COALESCE(p_part, 1) * (1 - 1e-12))::INTEGER
 $$;

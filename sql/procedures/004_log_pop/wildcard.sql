@@ -114,7 +114,7 @@ BEGIN
         LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = $1
         WHERE p.queue_id = ANY ($2)
           AND queen.log_written_since_v1(p.last_write_at, p.written_at, $3)
-          AND COALESCE(p.last_offset > c.committed, queen.log_worth_contact_v1(
+          AND COALESCE(queen.log_worth_claim_v1(c, p.last_offset, $6), queen.log_worth_contact_v1(
                   p.id, p.log_start, p.last_offset, p.last_write_at, $4[array_position($5, p.queue_id)]))
           AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < $6)
           AND CASE WHEN c.limited_until > $6 AND c.limited_until <= $7[array_position($2, p.queue_id)] THEN FALSE

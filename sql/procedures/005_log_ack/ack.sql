@@ -3,9 +3,7 @@
 -- prepare their arguments. This file has what they share, and the ack by offset.
 --
 -- Locks: an ack takes its log_consumers row FOR UPDATE and no partition row. Several rows are locked in
--- the order of (partition_id, consumer_group COLLATE "C"). A second update of a cursor in one
--- transaction rechecks the foreign key, which takes the partition row FOR KEY SHARE. A transaction that
--- holds a partition row FOR UPDATE must therefore never wait for a cursor.
+-- the order of (partition_id, consumer_group COLLATE "C").
 
 -- Returns the result of a rejected ack. p_code is for programs, and is one of those in the API's description. Brokers of
 -- generation 8 derive it from the beginning of p_text, which therefore cannot change yet.

@@ -82,7 +82,7 @@ BEGIN
           AND CASE WHEN p_hashes[u.ord] IS NULL THEN c.batch_end = p_ends[u.ord] AND c.committed < c.attempt_offset
                    ELSE c.conflated IS NOT TRUE AND p_ends[u.ord] IN (0, c.batch_end)
                         AND 16 * (c.batch_end - c.committed) = octet_length(p_hashes[u.ord])
-                        AND queen.log_span_matches_v1(c.partition_id, c.committed, c.batch_end, p_hashes[u.ord]) END
+                        AND queen.log_span_matches_v1(queen.log_pid_v1(c.partition_id), c.committed, c.batch_end, p_hashes[u.ord]) END
           AND (NOT EXISTS (SELECT FROM queen.suspended_tenants AS s WHERE s.state <> 'erased')
                AND NOT EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id = queen.deleted_tenant_v1())
                OR queen.log_partition_active_v1(c.partition_id))

@@ -29,6 +29,8 @@ $$;
 -- p_delays (milliseconds), p_errors and their envelopes p_sealed are aligned with the items, or NULL. If the partition now waits
 -- or is halted, the result has "delayMs" or "halted", and the names of the queue and the partition.
 --
+-- In a range, only the message that fails or is postponed stays behind. The others go to new ranges.
+--
 -- A conflated lease consists of the message at batch_end. When it is settled, "conflated" is the number
 -- of offsets skipped before it. Its retry count carries over to the message that replaces it.
 --
@@ -234,6 +236,18 @@ BEGIN
         v_result := v_result || '{"waitEnded": true}';
     END IF;
 
+    IF c.range_end IS NOT NULL AND v_end THEN
+        IF v_action IN ('count_retry', 'halt') OR v_delay IS NOT NULL THEN
+            PERFORM queen.log_split_range_v1(c, v_new, v_signal_off, v_signal_off);
+            v_new := v_signal_off - 1;
+            c.range_end := v_signal_off;
+            c.delivered_end := v_signal_off;
+        END IF;
+        IF v_action <> 'halt' AND v_delay IS NULL THEN
+            c.retry_at := queen.log_due_again_v1(c.range_end, v_new);
+        END IF;
+    END IF;
+
     IF v_action <> 'advance' OR v_delta > 0 OR v_end THEN
         UPDATE queen.log_consumers AS l
         SET committed = v_new, progress_at = CASE WHEN v_new > l.committed AND NOT v_end THEN clock_timestamp() ELSE l.progress_at END,
@@ -254,7 +268,7 @@ BEGIN
             attempt_count = CASE WHEN v_action <> 'complete' THEN c.attempt_count ELSE 0 END,
             retry_at = c.retry_at, halted_offset = c.halted_offset, failed_offset = c.failed_offset, failed_at = c.failed_at,
             failed_attempts = c.failed_attempts, last_error = c.last_error, sealed_error = c.sealed_error,
-            writes = l.writes + 1, epoch = queen.log_epoch_v1(l.writes)
+            range_end = c.range_end, delivered_end = c.delivered_end, writes = l.writes + 1, epoch = queen.log_epoch_v1(l.writes)
         WHERE l.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(c.partition_id, c.consumer_group) AS n);
     END IF;
 

@@ -67,11 +67,11 @@ BEGIN
     ELSIF p_cause = 'late' THEN
         -- A merged range of implicit_acks can cover a dead letter.
         IF NOT p_off <@ queen.log_implicit_acks_v1(c, p_worker)
-           OR EXISTS (SELECT FROM queen.log_dlq AS d WHERE d.partition_id = p_partition_id AND d."offset" = p_off AND d.consumer_group = p_group) THEN
+           OR EXISTS (SELECT FROM queen.log_dlq AS d WHERE d.partition_id = queen.log_pid_v1(p_partition_id) AND d."offset" = p_off AND d.consumer_group = p_group) THEN
             v_error := 'already committed: the cursor moved past this message before this ack';
         END IF;
     ELSE
-        SELECT CASE WHEN p_cause = 'skip' THEN queen.log_head_v1(c, p.log_start, p.last_offset)
+        SELECT CASE WHEN p_cause = 'skip' THEN queen.log_head_v1(c, p.log_start, least(p.last_offset, c.range_end))
                     WHEN p_cause = 'given up' AND c.given_up_offset > c.committed THEN c.given_up_offset END
         INTO v_head
         FROM queen.log_partition_of_v1(p_partition_id) AS p;
@@ -84,7 +84,7 @@ BEGIN
     IF v_store THEN
         INSERT INTO queen.log_dlq
             (partition_id, consumer_group, "offset", message_id, transaction_id, payload, headers, error, sealed_error, cause, key_id, retry_count)
-        VALUES (p_partition_id, p_group, p_off, p_message_id, p_txn, p_payload, p_headers,
+        VALUES (queen.log_pid_v1(p_partition_id), p_group, p_off, p_message_id, p_txn, p_payload, p_headers,
             CASE WHEN p_key_id IS NULL THEN p_error ELSE queen.hidden_error_v1(p_sealed_error) END, p_sealed_error, p_error_cause, p_key_id,
             COALESCE((queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts) ->> p_off::TEXT)::INT, 0))
         RETURNING id INTO v_id;
@@ -102,7 +102,8 @@ BEGIN
     UPDATE queen.log_consumers AS l
     SET committed = greatest(c.committed, p_off), worker_id = NULL, lease_expires_at = NULL, batch_end = NULL,
         attempt_offset = NULL, attempt_count = 0, batch_retry_count = 0, retry_counts = NULL,
-        retry_at = NULL, halted_offset = NULL, given_up_offset = NULL, failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL,
+        retry_at = queen.log_due_again_v1(c.range_end, greatest(c.committed, p_off)),
+        halted_offset = NULL, given_up_offset = NULL, failed_at = NULL, last_error = NULL, sealed_error = NULL, failed_attempts = NULL,
         superseded = queen.log_supersede_v1(l.superseded, l.worker_id),
         limited_until = CASE WHEN p_cause IS NULL AND c.batch_end > p_off THEN queen.log_refund_worker_v1(c, p_off) ELSE c.limited_until END,
         gaps = queen.log_gaps_after_v1(c.gaps, c.committed, p_off),

@@ -425,7 +425,7 @@ BEGIN
        OR COALESCE(cardinality(p_hashes), 0) = 0 THEN
         RETURN;
     END IF;
-    f := queen.log_ack_locate_v1(p_partition_id, c.committed, c.first, c.batch_end, p_hashes, p_offsets,
+    f := queen.log_ack_locate_v1(queen.log_pid_v1(p_partition_id), c.committed, c.first, c.batch_end, p_hashes, p_offsets,
         CASE WHEN c.lease_expires_at >= clock_timestamp() THEN p_old END, p_old_ids, NULL, NULL);
     o_committed := c.committed;
     o_batch_end := c.batch_end;

@@ -47,7 +47,7 @@ BEGIN
     ORDER BY l.epoch DESC LIMIT 1 FOR UPDATE;
     IF FOUND AND v_n > 0 AND (p_seen, p_seen_end) IS DISTINCT FROM (c.committed, c.batch_end)
        AND queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at) IS NULL THEN
-        f := queen.log_ack_locate_v1(p_partition_id, c.committed,
+        f := queen.log_ack_locate_v1(queen.log_pid_v1(p_partition_id), c.committed,
             CASE WHEN c.conflated THEN c.batch_end ELSE c.attempt_offset END, c.batch_end, p_hashes, p_offsets,
             CASE WHEN c.lease_expires_at >= clock_timestamp() THEN p_old END, p_old_ids, p_seen, p_offs);
         IF f.o_purged IS NOT NULL THEN

@@ -47,13 +47,13 @@ BEGIN
         RETURN '{}';
     END IF;
 
-    v_offs := queen.log_ack_check_offsets_v1(p_partition_id, -1, NULL, p_hashes, p_offsets, NULL, v_start, NULL);
+    v_offs := queen.log_ack_check_offsets_v1(queen.log_pid_v1(p_partition_id), -1, NULL, p_hashes, p_offsets, NULL, v_start, NULL);
     FOR v_range IN
         SELECT r FROM unnest(v_wanted * int8multirange(int8range(greatest(v_start, upper(v_wanted) - c_sidecar), NULL))) AS r ORDER BY r DESC
     LOOP
         EXIT WHEN array_position(v_offs, NULL) IS NULL;
         SELECT array_agg(COALESCE(u.off, CASE WHEN u.given < 0 THEN u.found END) ORDER BY u.ord) INTO v_offs
-        FROM unnest(v_offs, p_offsets, queen.log_ack_resolve_v1(p_partition_id, lower(v_range), upper(v_range) - 1, p_hashes))
+        FROM unnest(v_offs, p_offsets, queen.log_ack_resolve_v1(queen.log_pid_v1(p_partition_id), lower(v_range), upper(v_range) - 1, p_hashes))
              WITH ORDINALITY AS u (off, given, found, ord);
     END LOOP;
 

@@ -120,6 +120,7 @@ AS $$
     ), returned AS (
         UPDATE queen.log_consumers AS l
         SET worker_id = NULL, lease_expires_at = NULL, batch_end = NULL, auto_acked = NULL,
+            retry_at = COALESCE(queen.log_due_again_v1(l.range_end, l.committed), l.retry_at),
             limited_until = queen.log_refund_v1(l, CASE WHEN l.conflated THEN 1 ELSE l.batch_end - GREATEST(l.committed, l.attempt_offset - 1) END),
             attempt_count = CASE WHEN l.worker_id IS NULL THEN l.attempt_count ELSE greatest(l.attempt_count - 1, 0) END,
             committed = CASE WHEN l.worker_id IS NULL THEN l.auto_acked[2] - 1 ELSE l.committed END,

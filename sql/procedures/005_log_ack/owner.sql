@@ -14,7 +14,7 @@ SET jit = off
 AS $$
 BEGIN
     RETURN ARRAY(
-        SELECT DISTINCT p.id FROM unnest(p_pids) AS u (pid) CROSS JOIN LATERAL queen.log_partition_of_v1(u.pid) AS p
+        SELECT DISTINCT u.pid FROM unnest(p_pids) AS u (pid) CROSS JOIN LATERAL queen.log_partition_of_v1(u.pid) AS p
         WHERE (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p.queue_id) = p_tenant);
 END
 $$;

@@ -2,8 +2,7 @@
 -- log_ack_by_hash_v3 and log_dlq_head_v3.
 --
 -- Locks: log_consumers rows FOR UPDATE SKIP LOCKED, so their order does not matter (invariant
--- no-head-of-line-blocking). No cursor may occur twice in a call, because its second update would lock
--- the partition row (see ack.sql).
+-- no-head-of-line-blocking).
 
 -- Locks a cursor without waiting. Returns FALSE if another transaction has it locked, and TRUE
 -- otherwise, also for a cursor that does not exist.
@@ -40,7 +39,7 @@ BEGIN
     IF NOT FOUND OR (CASE WHEN c.batch_end IS NULL THEN c.last_offset ELSE c.first END) - c.txns_start <= c_near THEN
         RETURN FALSE;
     END IF;
-    RETURN array_position(queen.log_ack_resolve_v1(p_pid, c.first, COALESCE(c.batch_end, c.first + c_near), p_hashes), NULL) IS NOT NULL;
+    RETURN array_position(queen.log_ack_resolve_v1(queen.log_pid_v1(p_pid), c.first, COALESCE(c.batch_end, c.first + c_near), p_hashes), NULL) IS NOT NULL;
 END
 $$;
 

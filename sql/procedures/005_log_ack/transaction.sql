@@ -340,7 +340,7 @@ BEGIN
     END IF;
     FOR i IN 1..v_pushes LOOP
         IF v_pushed -> (i - 1) ->> 'status' <> 'queued' THEN
-            RAISE EXCEPTION 'QDUP duplicate messages in queue "%" partition "%"; transaction rolled back', p_queues[i], p_partitions[i]
+            RAISE EXCEPTION 'QDUP duplicate messages in queue "%" partition "%"; transaction rolled back', p_queues[i], queen.log_user_name_v1(p_partitions[i])
                 USING ERRCODE = 'unique_violation';
         END IF;
     END LOOP;

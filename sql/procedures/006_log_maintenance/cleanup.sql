@@ -32,7 +32,7 @@ AS $$
        AND NOT EXISTS (SELECT 1 FROM queen_streams.state AS x WHERE x.partition_id = p.id)
        AND NOT EXISTS (
            SELECT 1 FROM queen.log_consumers AS c
-           WHERE c.partition_id = p.id
+           WHERE c.partition_id BETWEEN p.id AND queen.log_last_cursor_id_v1(p.id)
              AND (c.batch_end IS NOT NULL AND COALESCE(c.lease_expires_at > now(), TRUE)
                   OR c.halted_offset IS NOT NULL OR c.retry_at > now()
                   OR c.limited_until IS NOT NULL AND (

@@ -6,7 +6,7 @@
 --   3. The advisory lock log_registration_key_v1, so that no pop creates cursors for the group.
 --   4. The advisory lock log_seeding_key_v1, so that seeding creates none either.
 --   5. Partition rows FOR KEY SHARE, which excludes cleanup.
---   6. Cursor rows, by partition id.
+--   6. Cursor rows, by partition id. Those of unordered partitions come first, each with its ranges.
 --   7. The group's subscription rows, then its webhook.
 --   8. The empty-scan watermark. It comes last, so that a concurrent empty scan finishes first
 --      and its watermark is then deleted.
@@ -65,7 +65,15 @@ BEGIN
     IF NOT FOUND OR queen.log_group_hold_v1(p_group, v_queue.name, v_queue.tenant_id) IS NULL THEN
         RETURN FALSE;
     END IF;
-    PERFORM FROM queen.log_partitions AS p WHERE p.id = p_pid FOR KEY SHARE;
+    IF queen.log_unordered_v1(p_pid) THEN -- the messages get a range, which the next statement leases
+        UPDATE queen.log_consumers AS c
+        SET committed = least(c.committed, p_first - 1), review_at = least(c.review_at, clock_timestamp())
+        WHERE c.partition_id = p_pid AND c.consumer_group = p_group AND c.assigned_end >= p_last;
+        IF FOUND THEN
+            INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, range_end)
+            VALUES (queen.log_new_range_id_v1(p_pid), p_group, p_last, p_last) RETURNING partition_id INTO p_pid;
+        END IF;
+    END IF;
     UPDATE queen.log_consumers AS c
     SET committed = p_first - 1, total_consumed = c.total_consumed - (p_last - p_first + 1),
         worker_id = p_worker, batch_end = p_last, lease_acquired_at = clock_timestamp(),
@@ -76,6 +84,58 @@ BEGIN
     END IF;
     PERFORM queen.log_group_moved_v1(v_queue.id, p_group);
     RETURN TRUE;
+END
+$$;
+
+-- Locks the ranges of a group in some partitions whose cursors the caller has locked, and returns their ids. An ack may
+-- divide a range meanwhile, so the search is repeated until it finds no more.
+CREATE OR REPLACE FUNCTION queen.log_lock_ranges_v1(p_pids UUID[], p_group TEXT)
+RETURNS UUID[]
+LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_ids   UUID[] := '{}';
+    v_count INTEGER;
+BEGIN
+    LOOP
+        v_count := cardinality(v_ids);
+        v_ids := ARRAY(
+            SELECT r.partition_id FROM (SELECT u FROM unnest(p_pids) AS u WHERE queen.log_unordered_v1(u) ORDER BY 1) AS u (pid)
+            CROSS JOIN LATERAL (
+                SELECT x.partition_id FROM queen.log_consumers AS x
+                WHERE x.partition_id > u.pid AND x.partition_id <= queen.log_last_cursor_id_v1(u.pid) AND x.consumer_group = p_group
+                ORDER BY x.partition_id FOR UPDATE) AS r);
+        EXIT WHEN cardinality(v_ids) = v_count;
+    END LOOP;
+    RETURN v_ids;
+END
+$$;
+
+-- Deletes the ranges of a group in some partitions, with their leases and holds. Each cursor is left at its first open message.
+CREATE OR REPLACE FUNCTION queen.log_delete_ranges_v1(p_pids UUID[], p_group TEXT)
+RETURNS VOID
+LANGUAGE plpgsql VOLATILE
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_pid UUID;
+    v_ids UUID[];
+BEGIN
+    FOR v_pid IN SELECT u FROM unnest(p_pids) AS u WHERE queen.log_unordered_v1(u) ORDER BY 1 LOOP
+        PERFORM FROM queen.log_consumers AS c WHERE c.partition_id = v_pid AND c.consumer_group = p_group FOR UPDATE;
+        v_ids := queen.log_lock_ranges_v1(ARRAY[v_pid], p_group);
+        PERFORM queen.log_review_ranges_v1(v_pid, p_group) WHERE v_ids <> '{}';
+        UPDATE queen.log_consumers AS c
+        SET assigned_end = NULL, review_at = NULL, total_consumed = queen.log_consumed_v1(c),
+            skipped = queen.log_skipped_after_v1(c.skipped, c.committed, c.committed, NULL)
+        WHERE c.partition_id = v_pid AND c.consumer_group = p_group;
+        DELETE FROM queen.log_consumers AS c WHERE c.partition_id = ANY (v_ids) AND c.consumer_group = p_group;
+    END LOOP;
 END
 $$;
 
@@ -90,6 +150,7 @@ LANGUAGE sql VOLATILE
 SET jit = off
 AS $$
     SELECT queen.sqs_prepare_seek_v1(p_pids) WHERE p_group = '__sqs__';
+    SELECT queen.log_delete_ranges_v1(p_pids, p_group);
     INSERT INTO queen.log_consumers AS c (partition_id, consumer_group, committed, skipped)
     SELECT l.pid, p_group, t.committed, queen.log_skipped_at_start_v1(l.start, t.committed, 'seek')
     FROM unnest(p_pids, p_lasts, p_starts) WITH ORDINALITY AS l (pid, last, start, ord)
@@ -235,7 +296,7 @@ BEGIN
 END
 $$;
 
--- Seeks in one partition. With p_offset, the next message is the one at that offset, which may lie
+-- Seeks in one partition, and without p_offset in both of its logs. With p_offset, the next message is the one at that offset, which may lie
 -- anywhere from the first retained message to the next one to be written.
 CREATE OR REPLACE FUNCTION queen.log_seek_partition_v1(
     p_group     TEXT,
@@ -260,22 +321,27 @@ BEGIN
         RETURN v_error;
     END IF;
     v_queue := queen.log_group_hold_v1(p_group, p_queue, p_tenant);
-    SELECT * INTO v_partition
-    FROM queen.log_partitions AS p
-    WHERE p.queue_id = v_queue AND p.name = p_partition
-    FOR KEY SHARE;
-    v_error := queen.log_seek_partition_fault_v1(v_partition, p_offset);
+    v_error := queen.log_seek_partition_fault_v1(NULL, NULL);
+    FOR v_partition IN
+        SELECT * FROM queen.log_partitions AS p
+        WHERE p.id = ANY (ARRAY(SELECT n.id FROM queen.log_logs_named_v1(v_queue, p_partition) AS n LIMIT CASE WHEN p_offset IS NOT NULL THEN 1 END))
+        ORDER BY p.id FOR KEY SHARE
+    LOOP
+        v_error := queen.log_seek_partition_fault_v1(v_partition, p_offset);
+        EXIT WHEN v_error IS NOT NULL;
+        IF p_offset IS NOT NULL THEN
+            -- No segment is as new as infinity, so the cursor goes to the offset that is passed as the last one.
+            PERFORM queen.log_seek_one_v1(v_partition.id, p_offset - 1, v_partition.log_start, p_group, FALSE, 'infinity');
+        ELSE
+            PERFORM queen.log_seek_one_v1(v_partition.id, v_partition.last_offset, v_partition.log_start, p_group, v_to_end, p_timestamp);
+        END IF;
+    END LOOP;
     IF v_error IS NOT NULL THEN
         RETURN v_error;
-    ELSIF p_offset IS NOT NULL THEN
-        -- No segment is as new as infinity, so the cursor goes to the offset that is passed as the last one.
-        PERFORM queen.log_seek_one_v1(v_partition.id, p_offset - 1, v_partition.log_start, p_group, FALSE, 'infinity');
-    ELSE
-        PERFORM queen.log_seek_one_v1(v_partition.id, v_partition.last_offset, v_partition.log_start, p_group, v_to_end, p_timestamp);
     END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
-    RETURN jsonb_build_object('success', TRUE, 'consumerGroup', p_group, 'queueName', p_queue, 'partitionName', p_partition, 'updated', TRUE)
-        || queen.log_seek_target_v1(v_to_end, p_timestamp) || jsonb_strip_nulls(jsonb_build_object('offset', p_offset));
+    RETURN jsonb_build_object('success', TRUE, 'consumerGroup', p_group, 'queueName', p_queue, 'updated', TRUE)
+        || queen.log_name_json_v1('partitionName', p_partition) || queen.log_seek_target_v1(v_to_end, p_timestamp) || jsonb_strip_nulls(jsonb_build_object('offset', p_offset));
 END
 $$;
 
@@ -321,6 +387,7 @@ BEGIN
         ORDER BY c.partition_id
         LIMIT p_limit
         FOR UPDATE OF c);
+    PERFORM queen.log_delete_ranges_v1(v_pids, p_group);
     DELETE FROM queen.log_consumers AS c WHERE c.partition_id = ANY (v_pids) AND c.consumer_group = p_group;
     IF p_group = '__sqs__' THEN
         PERFORM queen.sqs_delete_through_v1(p.id, p.last_offset) FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids);
@@ -343,7 +410,7 @@ BEGIN
     END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
     IF p_delete_metadata AND p_after = '00000000-0000-0000-0000-000000000000' THEN
-        DELETE FROM queen.log_limits AS l WHERE l.queue_id = v_queue AND l.consumer_group = p_group;
+        PERFORM queen.log_delete_limits_v1(v_queue, p_group);
         PERFORM queen.log_delete_pauses_v1(v_queue, p_group);
     END IF;
 

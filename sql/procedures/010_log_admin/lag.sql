@@ -15,7 +15,7 @@ $$;
 -- group has in those partitions of a queue. r_since is when the wanted message was written, if that is
 -- known without reading a segment. p_scope is the tenant's queue_ids_v1.
 --
--- log_readers_v2 finds the same positions by reading every cursor a second time. Here the counts tell
+-- log_readers_v3 finds the same positions by reading every cursor a second time. Here the counts tell
 -- how many there are, and the search ends with the last one. It begins at the latest write, because a
 -- running group lacks cursors only in new partitions.
 CREATE OR REPLACE FUNCTION queen.log_unread_v1(p_tenant UUID, p_scope UUID[], p_before TIMESTAMPTZ, p_queues UUID[], p_groups TEXT[], p_cursors BIGINT[])
@@ -148,13 +148,17 @@ BEGIN
                    array_agg(l.wanted) FILTER (WHERE l.lag > 0 AND NOT l.exact) AS wanted,
                    array_agg(l.bound) FILTER (WHERE l.lag > 0 AND NOT l.exact) AS bounds
             FROM (
-                SELECT c.consumer_group, c.total_consumed, c.halted_offset, p.id, p.queue_id, f.r_wanted AS wanted, f.r_pending AS lag,
+                SELECT c.consumer_group, c.total_consumed,
+                       CASE WHEN queen.log_has_ranges_v1(c) THEN (queen.log_first_range_v1(p.id, c.consumer_group)).halted_offset
+                            ELSE c.halted_offset END AS halted_offset,
+                       p.id, p.queue_id, f.r_wanted AS wanted, f.r_pending AS lag,
                        COALESCE(p.oldest_live_at, '-infinity') AS bound,
                        p.oldest_live_at IS NOT NULL AND f.r_wanted = p.log_start AS exact
                 FROM queen.log_partitions AS p
                 JOIN queen.log_consumers AS c ON c.partition_id = p.id
                 CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, c.consumer_group, c.committed) AS f
                 WHERE p.queue_id = ANY (v_queues)
+                OFFSET 0
             ) AS l
             GROUP BY l.queue_id, l.consumer_group
         ), groups AS MATERIALIZED (
@@ -220,10 +224,9 @@ DECLARE
     v_queues UUID[] := queen.queue_ids_v1(p_tenant);
 BEGIN
     RETURN (
-        SELECT COALESCE(jsonb_agg(jsonb_build_object(
+        SELECT COALESCE(jsonb_agg(queen.log_name_json_v1('partition_name', l.r_partition) || jsonb_build_object(
                    'consumer_group', l.r_group,
                    'queue_name', l.r_queue,
-                   'partition_name', l.r_partition,
                    'partition_id', l.r_partition_id,
                    'worker_id', l.r_worker,
                    'offset_lag', l.r_lag,
@@ -263,18 +266,17 @@ BEGIN
                    'haltedPartitions', cardinality(queen.log_halted_in_v1(d.queue_id, p_group)),
                    'partitions', d.partitions)), '{}')
         FROM (
-            SELECT l.queue_id, l.queue, jsonb_agg(jsonb_build_object(
-                       'partition', l.name,
+            SELECT l.queue_id, l.queue, jsonb_agg(queen.log_name_json_v1('partition', l.name) || jsonb_build_object(
                        'workerId', l.worker_id,
                        'lastConsumedAt', NULL,
                        'totalConsumed', l.total_consumed,
                        'offsetLag', b.r_pending,
                        'timeLagSeconds', queen.seconds_since_v1(b.r_since),
-                       'leaseActive', COALESCE(b.r_in_flight > 0, l.lease_expires_at > now(), FALSE)
+                       'leaseActive', COALESCE(b.r_in_flight > 0, l.leased)
                    ) ORDER BY l.name) AS partitions
             FROM (
-                SELECT p.queue_id, q.name AS queue, p.id, p.name, c.worker_id, COALESCE(c.total_consumed, 0) AS total_consumed,
-                       c.lease_expires_at, f.r_wanted AS wanted, f.r_pending AS lag
+                SELECT p.queue_id, q.name AS queue, p.id, p.name, c.worker_id, COALESCE(queen.log_consumed_v1(c), 0) AS total_consumed,
+                       queen.log_leased_v1(c) IS NOT NULL AS leased, f.r_wanted AS wanted, f.r_pending AS lag
                 FROM queen.queues AS q
                 LEFT JOIN queen.log_subscribers_v1() AS g ON g.r_tenant = p_tenant AND g.r_group = p_group AND g.r_queue_id = q.id
                 JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.queue_id = ANY (v_queues)

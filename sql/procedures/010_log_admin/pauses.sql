@@ -1,9 +1,8 @@
--- Pausing and resuming a consumer group, in a whole queue or in one partition, and setting its rate limits.
+-- Pausing and resuming a consumer group, in a whole queue or in one partition.
 --
 -- Locks: those of groups.sql, in its order, with the pause rows after the cursors. A pause
 -- first takes the queue row FOR NO KEY UPDATE, see 001_log_schema/holds.sql. The group's advisory
--- locks exclude every other transaction that would wait for its pause rows. A limit takes
--- the same locks, with the row of log_limits in place of the pause's.
+-- locks exclude every other transaction that would wait for its pause rows.
 
 -- Reports whether a group has a subscription or a cursor in a queue.
 CREATE OR REPLACE FUNCTION queen.log_group_reads_v1(p_queue_id UUID, p_group TEXT)
@@ -44,7 +43,7 @@ BEGIN
     SELECT q.id INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
     v_warning := NULLIF(concat_ws('; ',
         CASE WHEN NOT queen.log_group_reads_v1(v_queue, p_group) THEN 'the group has not read this queue yet' END,
-        CASE WHEN p_partition IS NOT NULL AND NOT EXISTS (SELECT FROM queen.log_partition_named_v1(v_queue, p_partition))
+        CASE WHEN p_partition IS NOT NULL AND NOT EXISTS (SELECT FROM queen.log_logs_named_v1(v_queue, p_partition))
              THEN 'the partition does not exist yet' END), '');
     PERFORM FROM queen.queues AS q WHERE q.id = v_queue FOR NO KEY UPDATE;
     IF NOT FOUND THEN
@@ -63,15 +62,16 @@ BEGIN
 END
 $$;
 
--- Ends the pause, the halt and the retry delay of one partition. Only a halt gets fresh budgets.
+-- Ends the pause, the halts and the retry delays of one partition. Only a halt gets fresh budgets.
 CREATE OR REPLACE FUNCTION queen.log_resume_partition_v1(p_group TEXT, p_queue TEXT, p_partition TEXT, p_tenant UUID)
 RETURNS JSONB
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
     v_queue  UUID := queen.log_group_hold_v1(p_group, p_queue, p_tenant);
-    v_pid    UUID := (SELECT p.id FROM queen.log_partition_named_v1(v_queue, p_partition) AS p);
-    v_cursor queen.log_consumers;
+    v_pids   UUID[] := ARRAY(SELECT p.id FROM queen.log_logs_named_v1(v_queue, p_partition) AS p ORDER BY 1);
+    v_halted UUID[];
+    v_waits  UUID[];
     v_until  TIMESTAMPTZ;
     v_paused BOOLEAN;
 BEGIN
@@ -79,18 +79,19 @@ BEGIN
     IF v_queue IS NULL THEN
         RETURN jsonb_build_object('success', FALSE, 'error', 'Queue not found');
     END IF;
-    PERFORM FROM queen.log_partitions AS p WHERE p.id = v_pid FOR KEY SHARE;
-    SELECT * INTO v_cursor FROM queen.log_consumers AS c
-    WHERE c.partition_id = v_pid AND c.consumer_group = p_group AND num_nonnulls(c.halted_offset, c.retry_at) > 0
-    FOR UPDATE;
-    IF v_cursor.halted_offset IS NOT NULL THEN
-        PERFORM queen.log_release_holds_v1(ARRAY[v_pid], p_group);
-    ELSIF v_cursor.retry_at > now() THEN
-        UPDATE queen.log_consumers AS c SET retry_at = now() WHERE c.partition_id = v_pid AND c.consumer_group = p_group;
-    END IF;
+    SELECT array_agg(c.partition_id) FILTER (WHERE c.halted_offset IS NOT NULL), array_agg(c.partition_id) FILTER (WHERE c.halted_offset IS NULL)
+    INTO v_halted, v_waits
+    FROM unnest(v_pids) AS u (pid)
+    CROSS JOIN LATERAL (
+        SELECT x.partition_id, x.halted_offset FROM queen.log_consumers AS x
+        WHERE x.partition_id BETWEEN u.pid AND queen.log_last_cursor_id_v1(u.pid) AND x.consumer_group = p_group
+          AND (x.halted_offset IS NOT NULL OR x.retry_at > now())
+        ORDER BY x.partition_id FOR UPDATE) AS c;
+    PERFORM queen.log_release_holds_v1(v_halted, p_group) WHERE v_halted IS NOT NULL;
+    UPDATE queen.log_consumers AS c SET retry_at = now() WHERE c.partition_id = ANY (v_waits) AND c.consumer_group = p_group;
     DELETE FROM queen.log_pauses AS z WHERE z.queue_id = v_queue AND z.consumer_group = p_group AND z.partition_name = p_partition
     RETURNING z.paused_until INTO v_until;
-    IF v_pid IS NULL AND v_until IS NULL THEN
+    IF v_pids = '{}' AND v_until IS NULL THEN
         RETURN jsonb_build_object('success', FALSE, 'error', 'Partition not found');
     END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
@@ -100,7 +101,7 @@ BEGIN
                WHEN v_paused THEN 'the whole group is paused in this queue, so the partition is not delivered until the group is resumed'
                WHEN v_until IS NULL AND NOT queen.log_group_reads_v1(v_queue, p_group) THEN 'the group has not read this queue yet' END)
         || jsonb_build_object('paused', v_paused,
-               'resumed', (v_cursor.halted_offset IS NOT NULL OR v_cursor.retry_at > now() OR v_until > now()) IS TRUE);
+               'resumed', (COALESCE(v_halted, v_waits) IS NOT NULL OR v_until > now()) IS TRUE);
 END
 $$;
 
@@ -120,7 +121,7 @@ BEGIN
     v_page := ARRAY(
         SELECT c.partition_id
         FROM queen.log_consumers AS c
-        JOIN queen.log_partitions AS p ON p.id = c.partition_id
+        JOIN queen.log_partitions AS p ON p.id = queen.log_pid_v1(c.partition_id)
         WHERE c.consumer_group = p_group AND c.retry_at > now() AND c.partition_id > p_after AND p.queue_id = v_queue
         ORDER BY c.partition_id
         LIMIT p_limit);
@@ -171,11 +172,10 @@ BEGIN
     v_page := ARRAY(
         SELECT c.partition_id
         FROM queen.log_consumers AS c
-        JOIN queen.log_partitions AS p ON p.id = c.partition_id
+        JOIN queen.log_partitions AS p ON p.id = queen.log_pid_v1(c.partition_id)
         WHERE c.consumer_group = p_group AND c.halted_offset IS NOT NULL AND c.partition_id > p_after AND p.queue_id = v_queue
         ORDER BY c.partition_id
-        LIMIT p_limit
-        FOR KEY SHARE OF p);
+        LIMIT p_limit);
     v_halted := ARRAY(
         SELECT c.partition_id FROM queen.log_consumers AS c
         WHERE c.partition_id = ANY (v_page) AND c.consumer_group = p_group AND c.halted_offset IS NOT NULL
@@ -191,7 +191,7 @@ BEGIN
                         CASE WHEN v_until IS NULL AND NOT queen.log_group_reads_v1(v_queue, p_group) THEN 'the group has not read this queue yet' END)
             || jsonb_build_object('paused', FALSE, 'resumed', (r_done > 0 OR v_until > now()) IS TRUE, 'partitionsResumed', r_done,
                    'partitionsWaiting', (
-                       SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p ON p.id = c.partition_id
+                       SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p ON p.id = queen.log_pid_v1(c.partition_id)
                        WHERE c.consumer_group = p_group AND c.retry_at > now() AND p.queue_id = v_queue),
                    'pausesRemaining', (
                        SELECT count(*) FROM queen.log_pauses AS z
@@ -199,53 +199,5 @@ BEGIN
     END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
     PERFORM queen.log_refresh_flags_v1(v_queue);
-END
-$$;
-
--- Returns the limits of a group in a queue, with nulls for those that it lacks.
-CREATE OR REPLACE FUNCTION queen.log_limits_v1(p_tenant UUID, p_queue TEXT, p_group TEXT)
-RETURNS JSONB
-LANGUAGE sql STABLE
-AS $$
-    SELECT COALESCE((
-        SELECT jsonb_build_object('success', TRUE, 'consumerGroup', p_group, 'queueName', p_queue) || queen.log_limits_json_v1(l)
-        FROM queen.queues AS q LEFT JOIN queen.log_limits AS l ON l.queue_id = q.id AND l.consumer_group = p_group
-        WHERE q.tenant_id = p_tenant AND q.name = p_queue), jsonb_build_object('success', FALSE, 'error', 'Queue not found'))
-$$;
-
--- Replaces the limits of a group, or deletes them if both rates are NULL. What the group has used stays counted, so a
--- program that sets its limits at every start gains no burst by that.
-CREATE OR REPLACE FUNCTION queen.log_set_limits_v1(
-    p_tenant UUID, p_queue TEXT, p_group TEXT, p_rate DOUBLE PRECISION, p_burst INTEGER, p_partition_rate DOUBLE PRECISION, p_partition_burst INTEGER)
-RETURNS JSONB
-LANGUAGE plpgsql VOLATILE
-AS $$
-DECLARE
-    v_queue   UUID;
-    v_changed BOOLEAN;
-BEGIN
-    PERFORM queen.require_active_tenant_v1(p_tenant);
-    SELECT q.id INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue FOR NO KEY UPDATE;
-    IF NOT FOUND THEN
-        RETURN jsonb_build_object('success', FALSE, 'error', 'Queue not found');
-    END IF;
-    PERFORM queen.log_group_hold_v1(p_group, p_queue, p_tenant);
-    IF COALESCE(p_rate, p_partition_rate) IS NULL THEN
-        DELETE FROM queen.log_limits AS l WHERE l.queue_id = v_queue AND l.consumer_group = p_group;
-        v_changed := FOUND;
-        PERFORM queen.log_refresh_flags_v1(v_queue);
-    ELSE
-        UPDATE queen.queues AS q SET has_limits = TRUE WHERE q.id = v_queue AND NOT q.has_limits;
-        INSERT INTO queen.log_limits AS l (queue_id, consumer_group, rate, burst, partition_rate, partition_burst)
-        VALUES (v_queue, p_group, p_rate, p_burst, p_partition_rate, p_partition_burst)
-        ON CONFLICT (queue_id, consumer_group) DO UPDATE
-        SET rate = p_rate, burst = p_burst, partition_rate = p_partition_rate, partition_burst = p_partition_burst
-        WHERE (l.rate, l.burst, l.partition_rate, l.partition_burst) IS DISTINCT FROM (p_rate, p_burst, p_partition_rate, p_partition_burst);
-        v_changed := FOUND;
-    END IF;
-    IF v_changed THEN
-        PERFORM queen.log_group_moved_v1(v_queue, p_group); -- partitions may be due earlier than brokers know
-    END IF;
-    RETURN queen.log_limits_v1(p_tenant, p_queue, p_group) || jsonb_build_object('changed', v_changed);
 END
 $$;

@@ -24,7 +24,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT k.partition_id, min(k.committed) FILTER (WHERE k.consumer_group <> '__QUEUE_MODE__'), min(k.committed),
            count(*), bit_xor(hashtextextended(k.consumer_group, 0)),
-           sum(greatest(k.batch_end - k.committed, 0)) FILTER (WHERE k.lease_expires_at > now())
+           sum(queen.log_leased_v1(k))
     FROM queen.log_consumers AS k
     GROUP BY k.partition_id
 $$;

@@ -149,7 +149,6 @@ BEGIN
     SELECT CASE WHEN p_list THEN (
         SELECT COALESCE(jsonb_agg(jsonb_build_object(
                    'id', s.r_id,
-                   'name', s.r_name,
                    'createdAt', queen.iso_ms_v1(s.r_created_at),
                    'stats', s.stats,
                    'oldestMessage', queen.iso_ms_v1(o.r_at),
@@ -159,10 +158,10 @@ BEGIN
                        WHERE g.partition_id = s.r_id
                        ORDER BY g.base_offset DESC
                        LIMIT 1)
-               ) || CASE WHEN p_activity THEN (
+               ) || queen.log_name_json_v1('name', s.r_name) || CASE WHEN p_activity THEN (
                    SELECT jsonb_build_object(
                        'messages', s.stats,
-                       'cursor', jsonb_build_object('totalConsumed', COALESCE(sum(k.total_consumed), 0), 'batchesConsumed', 0),
+                       'cursor', jsonb_build_object('totalConsumed', COALESCE(sum(queen.log_consumed_v1(k)), 0), 'batchesConsumed', 0),
                        'lastActivity', queen.iso_ms_v1(max(k.lease_acquired_at)))
                    FROM queen.log_consumers AS k
                    WHERE k.partition_id = s.r_id
@@ -311,16 +310,18 @@ BEGIN
     SELECT * INTO v_named FROM queen.log_queue_starts_v2(v_queue);
     WITH parts AS MATERIALIZED (
         SELECT p.name, t.pending, n.processing, h.held,
-               CASE WHEN h.held THEN 0 ELSE greatest(t.pending - n.processing - COALESCE(b.r_delayed, 0), 0) END AS ready
+               CASE WHEN h.held THEN 0 ELSE greatest(t.pending - n.processing - COALESCE(b.r_delayed, c.waiting, 0), 0) END AS ready,
+               CASE WHEN h.held THEN 0 WHEN queen.log_unordered_v1(p.id) AND NOT v_conflation THEN greatest(t.pending - COALESCE(c.waiting, 0), 0)
+                    ELSE least(t.pending, 1) END AS handlers
         FROM queen.log_partitions AS p
         LEFT JOIN LATERAL (
-            SELECT k.r_slowest AS slowest, k.r_leased AS leased, NULL::TIMESTAMPTZ AS held_until
+            SELECT k.r_slowest AS slowest, k.r_leased AS leased, NULL::TIMESTAMPTZ AS held_until, NULL::BIGINT AS waiting
             FROM queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at,
                 v_named.r_groups, v_named.r_starts, v_named.r_checksum) AS k
             WHERE p_group IS NULL
             UNION ALL
-            SELECT k.committed, CASE WHEN k.lease_expires_at > now() THEN greatest(k.batch_end - k.committed, 0) END,
-                   queen.log_held_until_v2(v_queue, FALSE, p_group, NULL, k)
+            SELECT k.committed, queen.log_leased_v1(k), queen.log_held_until_v2(v_queue, FALSE, p_group, NULL, k),
+                   CASE WHEN queen.log_has_ranges_v1(k) THEN (queen.log_range_sums_v1(p.id, p_group)).r_held END
             FROM queen.log_consumers AS k
             WHERE k.partition_id = p.id AND k.consumer_group = p_group
         ) AS c ON TRUE
@@ -331,11 +332,11 @@ BEGIN
             WHERE v_sqs AND f.r_pending > 0
             OFFSET 0
         ) AS b ON v_sqs
-        CROSS JOIN LATERAL (SELECT COALESCE(b.r_pending, f.r_pending) AS pending) AS t
+        CROSS JOIN LATERAL (SELECT COALESCE(b.r_pending, f.r_pending) AS pending OFFSET 0) AS t
         CROSS JOIN LATERAL (SELECT least(COALESCE(c.leased::BIGINT, 0) + COALESCE(b.r_in_flight, 0), t.pending) AS processing) AS n
         -- The pauses are read once, which is much faster than a lookup for each partition.
         CROSS JOIN LATERAL (
-            SELECT (v_paused OR c.held_until > now() OR p.name IN (
+            SELECT (v_paused OR c.held_until > now() OR queen.log_user_name_v1(p.name) IN (
                 SELECT z.partition_name FROM queen.log_pauses AS z
                 WHERE z.queue_id = v_queue AND z.consumer_group = p_group AND z.paused_until > now())) IS TRUE AS held
         ) AS h
@@ -347,9 +348,9 @@ BEGIN
                'effectivePending', CASE WHEN v_conflation THEN s.with_pending ELSE s.pending END,
                'effectiveReady', CASE WHEN v_conflation THEN s.with_ready ELSE s.ready END)
            || CASE WHEN p_group IS NULL THEN '{}'
-                   ELSE jsonb_build_object('partitionsWithWork', s.with_pending - s.held, 'partitionsHeld', s.held) END
+                   ELSE jsonb_build_object('partitionsWithWork', s.handlers, 'partitionsHeld', s.held) END
            || CASE WHEN p_list THEN jsonb_build_object('partitions', (
-                  SELECT COALESCE(jsonb_agg(jsonb_build_object('partition', l.name, 'pending', l.pending,
+                  SELECT COALESCE(jsonb_agg(queen.log_name_json_v1('partition', l.name) || jsonb_build_object('pending', l.pending,
                       'processing', l.processing, 'ready', l.ready) ORDER BY l.name COLLATE "C"), '[]')
                   FROM (SELECT x.* FROM parts AS x ORDER BY x.name COLLATE "C" LIMIT c_shown) AS l)) ELSE '{}' END
            || CASE WHEN p_list AND s.partitions > c_shown THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB
@@ -357,7 +358,8 @@ BEGIN
     FROM (
         SELECT count(*) AS partitions, COALESCE(sum(l.pending), 0) AS pending, COALESCE(sum(l.processing), 0) AS processing,
                COALESCE(sum(l.ready), 0) AS ready, count(*) FILTER (WHERE l.pending > 0) AS with_pending,
-               count(*) FILTER (WHERE l.ready > 0) AS with_ready, count(*) FILTER (WHERE l.pending > 0 AND l.held) AS held
+               count(*) FILTER (WHERE l.ready > 0) AS with_ready, count(*) FILTER (WHERE l.pending > 0 AND l.handlers = 0) AS held,
+               COALESCE(sum(l.handlers), 0) AS handlers
         FROM parts AS l
     ) AS s;
     RETURN jsonb_build_object('queue', p_queue, 'group', p_group) || v_sums;

@@ -126,6 +126,7 @@ BEGIN
                 GROUP BY x.partition_id
             ) AS d ON d.partition_id = p.id
             CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, NULL, p.r_slowest) AS f
+            OFFSET 0 -- so that the counts of an unordered partition are computed once
         ) AS l
         GROUP BY l.queue_id
     ) AS s

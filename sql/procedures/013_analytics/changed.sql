@@ -72,7 +72,7 @@ CREATE OR REPLACE FUNCTION queen.changed_partition_v1(p_lane queen.log_partition
 RETURNS JSONB
 LANGUAGE sql STABLE
 AS $$
-    SELECT jsonb_build_object('id', p_lane.id, 'name', p_lane.name, 'lastOffset', p_lane.last_offset, 'logStart', p_lane.log_start,
+    SELECT queen.log_name_json_v1('name', p_lane.name) || jsonb_build_object('id', p_lane.id, 'lastOffset', p_lane.last_offset, 'logStart', p_lane.log_start,
         'lastWriteAt', queen.iso_us_v1(queen.log_written_at_v1(p_lane.last_write_at, p_lane.written_at)))
 $$;
 

@@ -34,9 +34,10 @@ AS $$
                 WHEN l.r_leased_until > now() THEN 'leased'
                 WHEN l.r_pending > 0 THEN 'pending'
                 ELSE 'caught_up' END
-    FROM queen.log_readers_v2() AS l
+    FROM queen.log_readers_v3() AS l
     LEFT JOIN queen.log_pauses AS z
-        ON z.queue_id = l.r_queue_id AND z.consumer_group = l.r_group AND z.partition_name = l.r_name AND z.paused_until > now()
+        ON z.queue_id = l.r_queue_id AND z.consumer_group = l.r_group AND z.partition_name = queen.log_user_name_v1(l.r_name)
+       AND z.paused_until > now()
     LEFT JOIN queen.log_pauses AS g
         ON g.queue_id = l.r_queue_id AND g.consumer_group = l.r_group AND g.partition_name IS NULL AND g.paused_until > now()
     WHERE l.r_tenant = p_tenant AND (p_queue_id IS NULL OR l.r_queue_id = p_queue_id)
@@ -64,9 +65,16 @@ DECLARE
     v_retries   INTEGER;
     v_leased    BOOLEAN;
     v_failed    BOOLEAN;
+    v_members   JSONB;
 BEGIN
     SELECT * INTO p FROM queen.log_partitions AS x WHERE x.id = p_pid;
     SELECT * INTO c FROM queen.log_consumers AS x WHERE x.partition_id = p_pid AND x.consumer_group = p_group;
+    v_members := jsonb_build_object('totalConsumed', COALESCE(queen.log_consumed_v1(c), 0));
+    IF queen.log_unordered_v1(p_pid) THEN
+        SELECT v_members || jsonb_build_object('leasedMessages', COALESCE(s.r_leased, 0), 'heldMessages', s.r_held) INTO v_members
+        FROM queen.log_range_sums_v1(p_pid, p_group) AS s;
+    END IF;
+    c := queen.log_shown_v1(c);
     c.committed := COALESCE(c.committed, p_next - 1);
     c.consumer_group := p_group;
     v_head := queen.log_skip_offset_v1(q, p, c, v_conflates);
@@ -74,7 +82,7 @@ BEGIN
     v_until := queen.log_held_until_v2(q.id, q.has_pauses OR q.has_limits, p_group, p.name, c);
     v_retries := queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts) ->> v_head::TEXT;
     v_leased := c.lease_expires_at > now();
-    v_failed := num_nonnulls(c.halted_offset, c.retry_at) > 0;
+    v_failed := num_nonnulls(c.halted_offset, c.retry_at) > 0 AND c.failed_at IS NOT NULL;
     v_pending := (SELECT f.r_pending FROM queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, p_group, p_next - 1) AS f);
     v_lag_since := v_since;
     IF q.has_sqs AND p_group = '__sqs__' THEN
@@ -82,9 +90,8 @@ BEGIN
         SELECT b.r_pending, b.r_since, CASE WHEN p_state = 'pending' AND b.r_in_flight > 0 THEN 'leased' END INTO v_pending, v_lag_since, v_state
         FROM queen.sqs_group_backlog_v1(p_group, p_pid, p_next, v_pending) AS b;
     END IF;
-    RETURN jsonb_build_object(
+    RETURN v_members || queen.log_name_json_v1('partition', p.name) || jsonb_build_object(
         'consumerGroup', p_group,
-        'partition', p.name,
         'partitionId', p.id,
         'state', COALESCE(v_state, p_state),
         'hasCursor', c.partition_id IS NOT NULL,
@@ -109,9 +116,8 @@ BEGIN
         'groupPaused', EXISTS (SELECT FROM queen.log_group_pause_v1(q.id, p_group)),
         'partitionPaused', EXISTS (
             SELECT FROM queen.log_pauses AS z
-            WHERE z.queue_id = q.id AND z.consumer_group = p_group AND z.partition_name = p.name AND z.paused_until > now()),
-        'conflation', v_conflates,
-        'totalConsumed', COALESCE(c.total_consumed, 0))
+            WHERE z.queue_id = q.id AND z.consumer_group = p_group AND z.partition_name = queen.log_user_name_v1(p.name) AND z.paused_until > now()),
+        'conflation', v_conflates)
         || CASE WHEN queen.log_worker_holds_v1(c) THEN jsonb_strip_nulls(jsonb_build_object(
                'worker', c.worker_name, 'leasedAt', queen.iso_ms_v1(c.lease_acquired_at), 'runningSince', queen.iso_ms_v1(queen.log_running_since_v1(c)),
                'longRunning', NULLIF(queen.log_long_running_v1(c), FALSE))) ELSE '{}' END
@@ -223,6 +229,8 @@ BEGIN
                    'partitionsPaused', COALESCE(g.paused, 0),
                    'paused', z.id IS NOT NULL,
                    'limits', (SELECT queen.log_limits_json_v1(l) FROM queen.log_limits AS l WHERE l.queue_id = q.id AND l.consumer_group = g.name),
+                   'running', (SELECT cardinality((queen.log_running_v1(l.running, g.name)).r_cursors) FROM queen.log_limits AS l
+                       WHERE l.queue_id = q.id AND l.consumer_group = g.name AND l.max_running IS NOT NULL),
                    -- As log_conflates_v1, which would be planned again for each group.
                    'conflation', (SELECT m.conflation FROM queen.consumer_groups_metadata AS m
                        WHERE m.tenant_id = p_tenant AND m.consumer_group = g.name AND m.queue_id = q.id ORDER BY m.partition_name LIMIT 1) IS TRUE,
@@ -232,7 +240,7 @@ BEGIN
                        WHEN COALESCE(b.r_busy, g.leased) > 0 OR g.paused > 0 AND EXISTS (
                            SELECT FROM queen.log_partitions AS p
                            CROSS JOIN LATERAL queen.log_consumer_of_v1(p.id, g.name) AS c
-                           WHERE p.queue_id = q.id AND c.lease_expires_at > now()) THEN 'busy'
+                           WHERE p.queue_id = q.id AND queen.log_leased_v1(c) IS NOT NULL) THEN 'busy'
                        ELSE 'none' END,
                    'lastPollAt', queen.iso_ms_v1(poll.r_at),
                    'totalConsumed', COALESCE(g.consumed, 0)) || COALESCE(b.r_json, '{}')), '[]')
@@ -268,7 +276,7 @@ DECLARE
     v_error     JSONB;
 BEGIN
     IF p_partition IS NOT NULL THEN
-        SELECT * INTO v_partition FROM queen.log_partition_named_v1(v_queue_id, p_partition);
+        SELECT * INTO v_partition FROM queen.log_one_log_named_v1(v_queue_id, p_partition);
         v_error := queen.log_seek_partition_fault_v1(v_partition, p_offset);
     ELSIF NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.queue_id = v_queue_id) THEN
         v_error := queen.log_seek_queue_fault_v1(p_group, p_queue);
@@ -278,14 +286,14 @@ BEGIN
     END IF;
     RETURN (
         SELECT jsonb_build_object('success', TRUE, 'dryRun', TRUE, 'consumerGroup', p_group, 'queueName', p_queue,
-                   'partitions', count(*) FILTER (WHERE l.distance <> 0 OR s.deleted > 0 OR s.in_flight),
+                   'partitions', count(*) FILTER (WHERE l.distance <> 0 OR s.passed > 0 OR s.deleted > 0 OR s.in_flight),
                    'skipped', COALESCE(sum(COALESCE(s.passed, greatest(l.distance, 0))), 0),
                    'redelivered', COALESCE(sum(COALESCE(s.deleted, greatest(-l.distance, 0))), 0),
                    'leasesEnded', count(*) FILTER (WHERE l.lease_expires_at > now() OR s.in_flight),
                    'haltsEnded', count(l.halted_offset))
         FROM (
-            SELECT p.id, c.lease_expires_at, c.halted_offset, CASE WHEN p_group = '__sqs__' THEN t.next END AS next,
-                   after.r_pending AS pending, before.r_pending - after.r_pending AS distance
+            SELECT p.id, c.lease_expires_at, (queen.log_shown_v1(c)).halted_offset, t.next, p.last_offset, p.replay_end, before.r_wanted AS wanted,
+                   queen.log_has_ranges_v1(c) AS ranges, after.r_pending AS pending, before.r_pending - after.r_pending AS distance
             FROM queen.log_partitions AS p
             LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
             CROSS JOIN LATERAL queen.log_next_at_v1(p, p_timestamp) AS target
@@ -293,7 +301,7 @@ BEGIN
             CROSS JOIN LATERAL (SELECT COALESCE(p_offset, CASE WHEN p_to_end THEN p.last_offset + 1 ELSE target.r_next END) AS next) AS t
             CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, p_group, COALESCE(c.committed, seed.r_next - 1)) AS before
             CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, p_group, t.next - 1) AS after
-            WHERE p.queue_id = v_queue_id AND (p_partition IS NULL OR p.id = v_partition.id)
+            WHERE p.queue_id = v_queue_id AND (p_partition IS NULL OR p.id = v_partition.id OR p_offset IS NULL AND p.name = queen.log_stored_name_v1(p_partition, FALSE))
             OFFSET 0
         ) AS l
         -- SQS consumers lose the open messages before the target, and get the deleted ones from there on again.
@@ -301,8 +309,14 @@ BEGIN
             SELECT sum(greatest(least(o.r_last + 1, l.next) - o.r_first, 0))::BIGINT AS passed, bool_or(o.r_in_flight > 0) AS in_flight,
                    l.pending - sum(greatest(o.r_last + 1 - greatest(o.r_first, l.next), 0))::BIGINT AS deleted
             FROM queen.sqs_open_v1() AS o
-            WHERE o.r_pid = l.id
-        ) AS s ON p_group = '__sqs__'
+            WHERE o.r_pid = l.id HAVING p_group = '__sqs__'
+            UNION ALL -- so it is with unordered messages
+            SELECT queen.log_count_offsets_v1(o.pending * int8multirange(int8range(NULL, l.next))), (queen.log_range_sums_v1(l.id, p_group)).r_leased > 0,
+                   l.last_offset + 1 - l.next - queen.log_count_not_pending_v1(l.id, p_group, l.next)
+                   - queen.log_count_offsets_v1(o.pending * int8multirange(int8range(l.next, NULL)))
+            FROM queen.log_unordered_pending_v1(l.id, p_group, l.wanted, l.last_offset, l.replay_end) AS o (pending)
+            WHERE l.ranges
+        ) AS s ON TRUE
     );
 END
 $$;

@@ -32,7 +32,7 @@ AS $$
         WHEN c.halted_offset IS NOT NULL THEN 'halted'
         WHEN p_has_pauses AND queen.log_paused_until_v1(p.queue_id, p_group, p.name) = 'infinity' THEN 'paused' END
     FROM (SELECT) AS one
-    LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
+    LEFT JOIN LATERAL (SELECT (k.c).* FROM queen.log_cursor_for_v1(p.id, p_group, p_from, p_to) AS k) AS c ON TRUE
     CROSS JOIN LATERAL (
         SELECT COALESCE(c.committed, CASE WHEN p_start IS NOT NULL THEN (SELECT s.r_next - 1 FROM queen.log_next_at_v1(p, p_start) AS s) END, -1)
         OFFSET 0) AS n (committed)
@@ -56,7 +56,7 @@ AS $$
 DECLARE
     q       queen.queues;
     v_start TIMESTAMPTZ;
-    v_pid   UUID;
+    v_pids  UUID[];
 BEGIN
     SELECT * INTO q FROM queen.queues AS x WHERE x.tenant_id = p_tenant AND x.name = p_queue;
     IF NOT FOUND THEN
@@ -64,13 +64,14 @@ BEGIN
         RETURN;
     END IF;
     IF p_pid IS NOT NULL THEN
-        SELECT p.id, CASE WHEN p.queue_id <> q.id OR p.name <> p_partition THEN 'no partition' END INTO v_pid, r_state
+        SELECT ARRAY[p.id], CASE WHEN p.queue_id <> q.id OR p.name <> ALL (queen.log_stored_names_v1(p_partition)) THEN 'no partition' END
+        INTO v_pids, r_state
         FROM queen.log_partitions AS p
-        WHERE p.id = p_pid AND EXISTS (SELECT FROM queen.queues AS x WHERE x.id = p.queue_id AND x.tenant_id = p_tenant);
+        WHERE p.id = queen.log_pid_v1(p_pid) AND EXISTS (SELECT FROM queen.queues AS x WHERE x.id = p.queue_id AND x.tenant_id = p_tenant);
         r_state := CASE WHEN FOUND THEN r_state ELSE 'skipped' END;
     ELSIF p_partition IS NOT NULL THEN
-        SELECT p.id INTO v_pid FROM queen.log_partition_named_v1(q.id, p_partition) AS p;
-        r_state := CASE WHEN NOT FOUND THEN 'no partition' END;
+        v_pids := ARRAY(SELECT p.id FROM queen.log_logs_named_v1(q.id, p_partition) AS p LIMIT CASE WHEN p_offset IS NOT NULL THEN 1 END);
+        r_state := CASE WHEN v_pids = '{}' THEN 'no partition' END;
     END IF;
     IF r_state IS NOT NULL THEN
         RETURN;
@@ -92,7 +93,7 @@ BEGIN
                    THEN (SELECT n.r_next - 1 FROM queen.log_next_at_v1(p, p_until + INTERVAL '1 microsecond') AS n) END, p.last_offset)
         OFFSET 0) AS t (first, last)
     CROSS JOIN LATERAL (SELECT x.r_state FROM queen.log_wait_state_v1(p, q.has_pauses, p_group, v_start, t.first, t.last) AS x OFFSET 0) AS s
-    WHERE p.queue_id = q.id AND (v_pid IS NULL OR p.id = v_pid) AND t.first <= t.last;
+    WHERE p.queue_id = q.id AND (v_pids IS NULL OR p.id = ANY (v_pids)) AND t.first <= t.last;
 END
 $$;
 
@@ -152,7 +153,7 @@ DECLARE
     v_queue UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
 BEGIN
     RETURN queen.log_halted_in_v1(v_queue, p_group) || ARRAY(
-        SELECT p.id FROM queen.log_pauses AS z CROSS JOIN LATERAL queen.log_partition_named_v1(v_queue, z.partition_name) AS p
+        SELECT p.id FROM queen.log_pauses AS z CROSS JOIN LATERAL queen.log_logs_named_v1(v_queue, z.partition_name) AS p
         WHERE z.queue_id = v_queue AND z.consumer_group = p_group AND z.paused_until = 'infinity');
 END
 $$;
@@ -172,7 +173,8 @@ BEGIN
             SELECT array_agg(p_tenant), array_agg(p_group), array_agg(p.id), array_agg(p.log_start), array_agg(p.last_offset)
             FROM unnest(queen.log_wait_stopped_v1(p_tenant, p_queue, p_group)) AS u (pid)
             CROSS JOIN LATERAL queen.log_partition_of_v1(u.pid) AS p
-            WHERE (p.name <> p_partition) IS NOT TRUE AND (u.pid <> p_pid) IS NOT TRUE) AS a (tenants, groups, pids, froms, tos)
+            WHERE (p.name <> ALL (queen.log_stored_names_v1(p_partition))) IS NOT TRUE AND (u.pid <> queen.log_pid_v1(p_pid)) IS NOT TRUE
+        ) AS a (tenants, groups, pids, froms, tos)
         CROSS JOIN LATERAL queen.log_wait_states_v1(a.tenants, a.groups, a.pids, a.froms, a.tos) AS s
         WHERE s.r_state IN ('halted', 'paused'));
 END
@@ -188,15 +190,14 @@ SET jit = off
 AS $$
 DECLARE
     v_key   BIGINT := hashtextextended(p_queue, 0);
-    v_shard SMALLINT := queen.log_staged_shard_v1(p_queue, p_partition);
 BEGIN
     RETURN (
         SELECT max(s.id)
-        FROM generate_series(COALESCE(v_shard, 0), COALESCE(v_shard, 63)) AS g (shard)
+        FROM queen.log_staged_shards_of_v1(p_queue, p_partition) AS g (shard)
         CROSS JOIN LATERAL (
             SELECT x.id FROM queen.log_staged AS x
             WHERE x.shard = g.shard AND x.tenant_id = p_tenant AND hashtextextended(x.queue, 0) BETWEEN v_key AND v_key AND x.id <= p_up_to
-              AND x.queue = p_queue AND (x."partition" <> p_partition) IS NOT TRUE
+              AND x.queue = p_queue AND (queen.log_user_name_v1(x."partition") <> queen.log_user_name_v1(p_partition)) IS NOT TRUE
             ORDER BY hashtextextended(x.queue, 0) DESC, x.id DESC LIMIT 1) AS s);
 END
 $$;

@@ -29,6 +29,20 @@ AS $$
                 ELSE queen.log_cursor_in_transaction_v1(c.partition_id, c.consumer_group) END
 $$;
 
+-- Lists the cursors and ranges of a group in a queue that a worker holds, with the stored names of their partitions. The body is inlined.
+CREATE OR REPLACE FUNCTION queen.log_leases_in_v1(p_queue_id UUID, p_group TEXT)
+RETURNS TABLE (r_name TEXT, c queen.log_consumers)
+LANGUAGE sql STABLE
+AS $$
+    SELECT p.name, k FROM queen.log_partitions AS p
+    JOIN queen.log_consumers AS k ON k.partition_id = p.id AND k.consumer_group = p_group
+    WHERE p.queue_id = p_queue_id AND queen.log_worker_holds_v1(k)
+    UNION ALL
+    SELECT p.name, r.c FROM queen.log_partitions AS p
+    CROSS JOIN LATERAL (SELECT k::queen.log_consumers FROM queen.log_ranges_v1(p.id, p_group) AS k WHERE queen.log_worker_holds_v1(k) OFFSET 0) AS r (c)
+    WHERE p.queue_id = p_queue_id AND queen.log_unordered_v1(p.id)
+$$;
+
 -- Returns since when that worker has acknowledged nothing, or NULL without one.
 CREATE OR REPLACE FUNCTION queen.log_running_since_v1(c queen.log_consumers)
 RETURNS TIMESTAMPTZ
@@ -64,9 +78,9 @@ SET jit = off
 AS $$
     SELECT * FROM (
         SELECT DISTINCT ON (q.name, c.consumer_group) q.name::TEXT, c.consumer_group, count(*) OVER (PARTITION BY q.name, c.consumer_group),
-               p.name, COALESCE(c.worker_name, ''), now() - queen.log_running_since_v1(c) AS running
+               queen.log_user_name_v1(p.name), COALESCE(c.worker_name, ''), now() - queen.log_running_since_v1(c) AS running
         FROM queen.log_consumers AS c
-        JOIN queen.log_partitions AS p ON p.id = c.partition_id
+        JOIN queen.log_partitions AS p ON p.id = queen.log_pid_v1(c.partition_id)
         JOIN queen.queues AS q ON q.id = p.queue_id
         WHERE q.tenant_id = p_tenant AND queen.log_long_running_v1(c, LEAST(p_limit, '5 minutes')) AND NOT queen.log_expiring_v1(c)
         ORDER BY q.name, c.consumer_group, running DESC, p.name) AS g
@@ -94,11 +108,10 @@ BEGIN
             WHERE queen.consumer_polling_v1(e.value::TIMESTAMPTZ)
             GROUP BY 1
         ), leases AS (
-            SELECT COALESCE(c.worker_name, '') AS name, count(*) AS partitions, count(*) FILTER (WHERE queen.log_long_running_v1(c)) AS long,
-                   min(queen.log_running_since_v1(c)) AS since, (array_agg(p.name ORDER BY queen.log_running_since_v1(c), p.name))[1] AS partition
-            FROM queen.log_partitions AS p
-            JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-            WHERE p.queue_id = q.id AND queen.log_worker_holds_v1(c)
+            SELECT COALESCE((k.c).worker_name, '') AS name, count(*) AS partitions, count(*) FILTER (WHERE queen.log_long_running_v1(k.c)) AS long,
+                   min(queen.log_running_since_v1(k.c)) AS since,
+                   (array_agg(queen.log_user_name_v1(k.r_name) ORDER BY queen.log_running_since_v1(k.c), k.r_name))[1] AS partition
+            FROM queen.log_leases_in_v1(q.id, p_group) AS k
             GROUP BY 1
         )
         -- The token has a prefix, because that of the first row must not be empty.
@@ -107,5 +120,19 @@ BEGIN
                    'longRunning', COALESCE(w.long, 0), 'longestPartition', w.partition, 'runningSince', queen.iso_ms_v1(w.since))
                    ORDER BY w.name), array_agg('.' || w.name ORDER BY w.name), p_limit)
         FROM (SELECT * FROM polls FULL JOIN leases USING (name) WHERE p_after = '' OR name > substr(p_after, 2) ORDER BY name LIMIT p_limit + 1) AS w);
+END
+$$;
+
+-- Returns the ordered partition that has the most pending messages of a group, and their number. It reads every cursor of the group in the queue.
+CREATE OR REPLACE FUNCTION queen.log_longest_backlog_v1(p_tenant UUID, p_queue TEXT, p_group TEXT, OUT r_partition TEXT, OUT r_pending BIGINT)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+DECLARE
+    v_queue_id UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
+BEGIN
+    SELECT l.r_name, l.r_pending INTO r_partition, r_pending FROM queen.log_positions_v1(p_tenant, v_queue_id, p_group, NULL) AS l
+    WHERE v_queue_id IS NOT NULL AND NOT queen.log_unordered_v1(l.r_pid) ORDER BY l.r_pending DESC LIMIT 1;
 END
 $$;

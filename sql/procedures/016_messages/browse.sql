@@ -8,7 +8,7 @@
 -- Locks: only those of a SELECT.
 
 -- Returns the range of offsets in a partition that can contain messages with p_status, or no row if
--- there is none. A NULL status matches every message. From the first open SQS message on, any status can occur,
+-- there is none. A NULL status matches every message. In an unordered partition and from the first open SQS message on, any status can occur,
 -- and a replay for one group can be completed behind pending messages. The last three parameters are the result of log_queue_starts_v2.
 --
 -- The sidecar outlasts the messages that retention deletes. If one of those was not completed, the range begins after
@@ -34,10 +34,11 @@ AS $$
         OFFSET 0) AS g ON TRUE
     CROSS JOIN LATERAL (
         SELECT CASE WHEN p_status = 'completed' OR g.r_slowest + 1 >= p_log_start THEN p_floor ELSE greatest(p_floor, p_log_start) END AS low) AS f
-    CROSS JOIN LATERAL (SELECT CASE WHEN '__sqs__' = ANY (p_groups) THEN queen.sqs_first_open_v1(p_pid) END IS NOT NULL AS open) AS s
+    CROSS JOIN LATERAL (SELECT CASE WHEN '__sqs__' = ANY (p_groups) THEN queen.sqs_first_open_v1(p_pid) END IS NOT NULL
+        OR queen.log_unordered_v1(p_pid) AS open) AS s
     WHERE p_last >= f.low AND CASE p_status
         WHEN 'completed' THEN greatest(g.r_slowest, g.replay_end) >= p_floor OR s.open
-        WHEN 'pending' THEN COALESCE(g.r_slowest, -1) < p_last AND g.r_leased IS NULL
+        WHEN 'pending' THEN COALESCE(g.r_slowest, -1) < p_last AND (g.r_leased IS NULL OR queen.log_unordered_v1(p_pid))
         WHEN 'processing' THEN g.r_slowest < p_last AND (g.r_leased IS NOT NULL OR s.open)
         ELSE TRUE END
 $$;
@@ -89,7 +90,7 @@ BEGIN
         RETURN QUERY
         SELECT p.id, queen.log_written_at_v1(p.last_write_at, p.written_at), s.r_high, s.r_low, p.txns_start
         FROM unnest(p_queues) AS q (id)
-        CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, p_partition) AS p
+        CROSS JOIN LATERAL queen.log_logs_named_v1(q.id, p_partition) AS p
         CROSS JOIN LATERAL queen.log_browse_span_v1(p.id, greatest(p.txns_start, p.purged_below), p.last_offset, p_status) AS s
         WHERE queen.log_written_since_v1(p.last_write_at, p.written_at, v_since)
         ORDER BY 2 DESC, p.id DESC
@@ -269,7 +270,7 @@ BEGIN
             FROM queen.log_dlq AS l
             JOIN queen.log_partitions AS p ON p.id = l.partition_id
             WHERE l.failed_at >= p_since AND l."offset" >= 0
-              AND p.queue_id = ANY (p_queues) AND (p_partition IS NULL OR p.name = p_partition)
+              AND p.queue_id = ANY (p_queues) AND (p_partition IS NULL OR p.name = ANY (queen.log_stored_names_v1(p_partition)))
               AND (v_pids IS NULL OR l.partition_id = ANY (v_pids))
             ORDER BY l.failed_at DESC
             LIMIT p_most
@@ -381,7 +382,7 @@ BEGIN
         IF p_status IS NOT NULL THEN
             v_want := v_want + (SELECT count(*) FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_pids) AND d."offset" >= 0);
             IF EXISTS (SELECT FROM queen.sqs_queues AS s WHERE s.queue_id = ANY (p_queues))
-                OR EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids) AND p.replay_end IS NOT NULL) THEN
+                OR EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids) AND (p.replay_end IS NOT NULL OR queen.log_unordered_v1(p.id))) THEN
                 SELECT array_agg(u.pid), array_agg(r.r_low), array_agg(r.r_high), array_agg(u.floor_off) INTO v_pids, v_lows, v_highs, v_floors
                 FROM unnest(v_pids, v_lows, v_highs, v_floors) AS u (pid, low, high, floor_off)
                 CROSS JOIN LATERAL queen.log_status_ranges_v1(u.pid, u.low, u.high, p_status, v_want) AS r;

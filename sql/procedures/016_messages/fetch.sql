@@ -39,7 +39,7 @@ AS $$
         WHERE x.tenant_id = u.tenant AND x.name = u.queue
         OFFSET 0
     ) AS q ON TRUE
-    LEFT JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p ON TRUE
+    LEFT JOIN LATERAL queen.log_one_log_named_v1(q.id, u.name) AS p ON TRUE
     CROSS JOIN LATERAL (SELECT COALESCE(p.log_start, 0) AS low, COALESCE(p.last_offset + 1, 0) AS high) AS w
     CROSS JOIN LATERAL (SELECT CASE WHEN p.replay_end >= u.off AND NOT p_replays THEN queen.log_step_over_v1(p.id, NULL, u.off) ELSE u.off END) AS n (next)
 $$;

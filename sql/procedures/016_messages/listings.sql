@@ -49,7 +49,7 @@ BEGIN
             JOIN queen.log_dlq AS d ON d.partition_id = p.id
             WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
               AND (v_queue IS NULL OR q.name = v_queue)
-              AND (v_partition IS NULL OR p.name = v_partition)
+              AND (v_partition IS NULL OR p.name = ANY (queen.log_stored_names_v1(v_partition)))
               AND CASE WHEN v_pids IS NULL THEN p.queue_id = ANY (v_queues) ELSE d.partition_id = ANY (v_pids) END
               AND (v_group IS NULL OR d.consumer_group = v_group)
               AND (v_since IS NULL OR d.failed_at >= v_since)
@@ -75,12 +75,11 @@ BEGIN
         JOIN queen.queues AS q ON q.id = p.queue_id
         ORDER BY u.ord
     LOOP
-        v_row := jsonb_build_object(
+        v_row := queen.log_name_json_v1('partition', v_dead.partition_name) || jsonb_build_object(
             'id', v_dead.id,
             'transactionId', v_dead.transaction_id,
             'partitionId', v_dead.partition_id,
             'queue', v_dead.queue,
-            'partition', v_dead.partition_name,
             'offset', NULLIF(v_dead."offset", -1), -- a timer or a staged row never had one
             'consumerGroup', v_dead.consumer_group,
             'errorMessage', queen.short_error_v1(v_dead.error),
@@ -168,7 +167,8 @@ BEGIN
         ORDER BY f.r_at DESC, o.off DESC, f.r_pid DESC
         LIMIT v_limit + 1 OFFSET v_offset
     ), parts AS MATERIALIZED (
-        SELECT p.id, q.name AS queue, p.name AS partition_name, q.namespace, q.task, q.priority, q.has_sqs, p.replay_end, g.*
+        SELECT p.id, q.name AS queue, p.name AS partition_name, q.namespace, q.task, q.priority, q.has_sqs, p.replay_end, g.*,
+               queen.log_unordered_offsets_v1(p.id) AS offsets
         FROM (SELECT array_agg(DISTINCT x.pid) AS pids FROM page AS x) AS x
         CROSS JOIN LATERAL queen.log_consumption_v1(x.pids) AS g
         JOIN queen.log_partitions AS p ON p.id = g.r_pid
@@ -179,11 +179,11 @@ BEGIN
         FROM page AS m
         JOIN parts AS l ON l.id = m.pid
         JOIN queen.log_txns AS t ON t.partition_id = m.pid AND t.base_offset = m.base
-        CROSS JOIN LATERAL queen.log_message_progress_v2(l.has_sqs, m.pid, l.replay_end, m.off, l.r_done, l.r_leased, l.r_committed) AS s
+        CROSS JOIN LATERAL queen.log_message_progress_v3(l.has_sqs, m.pid, l.replay_end, m.off, l.r_done, l.r_leased, l.r_committed, l.offsets) AS s
     )
-    SELECT array_agg(jsonb_build_object(
+    SELECT array_agg(queen.log_name_json_v1('partition', e.partition_name) || jsonb_build_object(
                'id', NULL, 'transactionId', NULL, 'txnHash', e.hash, 'partitionId', e.pid,
-               'queuePath', e.queue || '/' || e.partition_name, 'queue', e.queue, 'partition', e.partition_name,
+               'queuePath', e.queue || '/' || queen.log_user_name_v1(e.partition_name), 'queue', e.queue,
                'namespace', COALESCE(e.namespace, ''), 'task', COALESCE(e.task, ''), 'queuePriority', COALESCE(e.priority, 0),
                'status', e.status, 'queueStatus', e.status,
                'busStatus', jsonb_build_object('consumedBy', e.consumed, 'totalGroups', e.r_groups),
@@ -218,21 +218,22 @@ AS $$
 DECLARE
     v RECORD;
 BEGIN
-    SELECT p.id, p.last_offset, p.replay_end, g.r_done, g.r_leased, g.r_lease, g.r_committed, q.namespace, q.task, q.priority, q.has_sqs,
+    SELECT p.id, p.name, queen.log_unordered_offsets_v1(p.id) AS offsets, p.last_offset, p.replay_end,
+           g.r_done, g.r_leased, g.r_lease, g.r_committed, q.namespace, q.task, q.priority, q.has_sqs,
            (SELECT min(s.base_offset) FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.base_offset >= p.log_start) AS first_offset
     INTO v
     FROM queen.queues AS q
-    CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, p_partition) AS p
+    CROSS JOIN LATERAL queen.log_one_log_named_v1(q.id, p_partition) AS p
     CROSS JOIN LATERAL queen.log_consumption_v1(ARRAY[p.id]) AS g
     WHERE q.tenant_id = p_tenant AND q.name = p_queue;
     IF NOT FOUND THEN
         RETURN NULL;
     END IF;
-    RETURN jsonb_build_object(
-        'queue', p_queue, 'partition', p_partition, 'partitionId', v.id, 'firstOffset', v.first_offset, 'lastOffset', v.last_offset,
+    RETURN queen.log_name_json_v1('partition', v.name) || jsonb_build_object(
+        'queue', p_queue, 'partitionId', v.id, 'firstOffset', v.first_offset, 'lastOffset', v.last_offset,
         'messages', (
-            SELECT COALESCE(jsonb_agg(jsonb_build_object(
-                'partitionId', v.id, 'queuePath', p_queue || '/' || p_partition, 'queue', p_queue, 'partition', p_partition,
+            SELECT COALESCE(jsonb_agg(queen.log_name_json_v1('partition', v.name) || jsonb_build_object(
+                'partitionId', v.id, 'queuePath', p_queue || '/' || queen.log_user_name_v1(v.name), 'queue', p_queue,
                 'namespace', COALESCE(v.namespace, ''), 'task', COALESCE(v.task, ''), 'queuePriority', COALESCE(v.priority, 0),
                 'status', t.r_status, 'queueStatus', t.r_status,
                 'busStatus', jsonb_build_object('totalGroups', t.r_groups, 'consumedBy', t.r_consumed),
@@ -255,7 +256,7 @@ BEGIN
                 ) AS s
                 WHERE s.above < p_limit
             ) AS m
-            CROSS JOIN LATERAL queen.log_message_progress_v2(v.has_sqs, v.id, v.replay_end, m.off, v.r_done, v.r_leased, v.r_committed) AS t));
+            CROSS JOIN LATERAL queen.log_message_progress_v3(v.has_sqs, v.id, v.replay_end, m.off, v.r_done, v.r_leased, v.r_committed, v.offsets) AS t));
 END
 $$;
 
@@ -277,6 +278,6 @@ DECLARE
 BEGIN
     RETURN EXISTS (
         SELECT FROM queen.log_partitions AS p
-        WHERE p.queue_id = ANY (v_queues) AND p.txns_start > p.log_start AND (p_filters ->> 'partition' IS NULL OR p.name = p_filters ->> 'partition'));
+        WHERE p.queue_id = ANY (v_queues) AND p.txns_start > p.log_start AND (p_filters ->> 'partition' IS NULL OR p.name = ANY (queen.log_stored_names_v1(p_filters ->> 'partition'))));
 END
 $$;

@@ -28,10 +28,25 @@ AS $$
     OFFSET 0
 $$;
 
+-- Returns the offsets of an unordered partition that all groups have passed, those that are leased, and then those that each named group
+-- has passed. It returns NULL for any other partition.
+CREATE OR REPLACE FUNCTION queen.log_unordered_offsets_v1(p_pid UUID)
+RETURNS INT8MULTIRANGE[]
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    IF NOT queen.log_unordered_v1(p_pid) THEN
+        RETURN NULL;
+    END IF;
+    RETURN (SELECT ARRAY[o.r_passed, o.r_leased] || o.r_named FROM queen.log_all_offsets_v1(p_pid) AS o);
+END
+$$;
+
 -- log_message_progress_v1 for a message that may be a replay for one group, which is completed when that group has
 -- passed it. r_groups is the number of named groups that receive the message, and r_members has sqsStatus and onlyGroup.
-CREATE OR REPLACE FUNCTION queen.log_message_progress_v2(
-    p_sqs BOOLEAN, p_pid UUID, p_replay_end BIGINT, p_off BIGINT, p_done BIGINT, p_leased BOOLEAN, p_committed BIGINT[])
+-- p_offsets is the result of log_unordered_offsets_v1, which takes the place of the three parameters before it.
+CREATE OR REPLACE FUNCTION queen.log_message_progress_v3(
+    p_sqs BOOLEAN, p_pid UUID, p_replay_end BIGINT, p_off BIGINT, p_done BIGINT, p_leased BOOLEAN, p_committed BIGINT[], p_offsets INT8MULTIRANGE[])
 RETURNS TABLE (r_status TEXT, r_consumed BIGINT, r_groups INT, r_only_group TEXT, r_members JSONB)
 LANGUAGE sql STABLE
 AS $$
@@ -40,12 +55,16 @@ AS $$
            o.name, t.r_sqs || jsonb_strip_nulls(jsonb_build_object('onlyGroup', o.name))
     FROM (SELECT CASE WHEN p_replay_end >= p_off THEN queen.log_only_group_v1(p_pid, p_off) END OFFSET 0) AS o (name)
     CROSS JOIN LATERAL (
-        SELECT CASE WHEN o.name IS NULL THEN p_done ELSE COALESCE(queen.log_replays_done_v1(p_pid, o.name), p_off) END OFFSET 0) AS d (done)
-    CROSS JOIN LATERAL queen.log_message_progress_v1(p_sqs, p_pid, p_off, d.done, p_leased, p_committed) AS t
+        SELECT CASE WHEN o.name IS NULL THEN CASE WHEN p_off <@ p_offsets[1] THEN p_off ELSE p_done END
+                    WHEN p_offsets IS NOT NULL AND p_off <@ (queen.log_group_offsets_v1(p_pid, o.name, -1)).r_passed THEN p_off
+                    ELSE COALESCE(queen.log_replays_done_v1(p_pid, o.name), p_off) END,
+               CASE WHEN p_offsets IS NULL THEN p_committed ELSE ARRAY(SELECT CASE WHEN p_off <@ s THEN p_off ELSE -1 END FROM unnest(p_offsets[3:]) AS s) END
+        OFFSET 0) AS d (done, committed)
+    CROSS JOIN LATERAL queen.log_message_progress_v1(p_sqs, p_pid, p_off, d.done, COALESCE(p_off <@ p_offsets[2], p_leased), d.committed) AS t
 $$;
 
--- Narrows a range of offsets to the messages to which log_message_progress_v2 gives p_status, and returns the last
--- p_limit ranges of those. Only open SQS messages and replays for one group can split a range.
+-- Narrows a range of offsets to the messages to which log_message_progress_v3 gives p_status, and returns the last
+-- p_limit ranges of those. Only open SQS messages, unordered ones and replays for one group can split a range.
 CREATE OR REPLACE FUNCTION queen.log_status_ranges_v1(p_pid UUID, p_low BIGINT, p_high BIGINT, p_status TEXT, p_limit BIGINT)
 RETURNS TABLE (r_low BIGINT, r_high BIGINT)
 LANGUAGE plpgsql STABLE
@@ -64,7 +83,9 @@ BEGIN
     INTO v_unfinished, v_processing
     FROM queen.sqs_open_v1() AS o
     WHERE o.r_pid = p_pid;
-    IF p_high < p_low OR v_unfinished IS NULL AND NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = p_pid AND p.replay_end >= p_low) THEN
+    IF p_high >= p_low AND v_unfinished IS NULL AND queen.log_unordered_v1(p_pid) THEN
+        SELECT '{(,)}' - o.r_passed, o.r_leased, p_high INTO v_unfinished, v_processing, v_done FROM queen.log_all_offsets_v1(p_pid) AS o;
+    ELSIF p_high < p_low OR v_unfinished IS NULL AND NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = p_pid AND p.replay_end >= p_low) THEN
         RETURN QUERY SELECT p_low, p_high;
         RETURN;
     ELSIF v_unfinished IS NULL THEN
@@ -220,8 +241,8 @@ CREATE OR REPLACE FUNCTION queen.log_message_state_v1(
 RETURNS JSONB
 LANGUAGE sql STABLE
 AS $$
-    SELECT jsonb_build_object(
-        'partitionId', p.id, 'offset', p_off, 'queue', q.name, 'partition', p.name, 'queuePath', q.name || '/' || p.name,
+    SELECT queen.log_name_json_v1('partition', p.name) || jsonb_build_object(
+        'partitionId', p.id, 'offset', p_off, 'queue', q.name, 'queuePath', q.name || '/' || queen.log_user_name_v1(p.name),
         'namespace', COALESCE(NULLIF(q.namespace, ''), split_part(q.name, '.', 1)),
         'task', COALESCE(NULLIF(q.task, ''), split_part(q.name, '.', 2)),
         'status', t.r_status,
@@ -230,10 +251,11 @@ AS $$
         'leaseExpiresAt', queen.iso_ms_v1(g.r_lease),
         'consumerGroups', COALESCE((
             SELECT jsonb_agg(jsonb_build_object('name', c.r_group, 'group', c.r_group,
-                       'consumed', c.r_committed >= p_off OR c.r_group = '__sqs__' AND t.r_members @> '{"sqsStatus": "completed"}',
-                       'leaseExpiresAt', queen.iso_ms_v1(CASE WHEN c.r_leased_until > now() THEN c.r_leased_until END))
+                       'consumed', greatest(c.r_committed, (k.c).committed) >= p_off OR c.r_group = '__sqs__' AND t.r_members @> '{"sqsStatus": "completed"}',
+                       'leaseExpiresAt', queen.iso_ms_v1(CASE WHEN (k.c).lease_expires_at > now() THEN (k.c).lease_expires_at END))
                    ORDER BY c.r_group COLLATE "C")
-            FROM queen.log_readers_of_v1(ARRAY[p.id]) AS c WHERE c.r_group = t.r_only_group OR t.r_only_group IS NULL), '[]'),
+            FROM queen.log_readers_of_v1(ARRAY[p.id]) AS c LEFT JOIN LATERAL queen.log_cursor_for_v1(p.id, c.r_group, p_off, p_off) AS k ON TRUE
+            WHERE c.r_group = t.r_only_group OR t.r_only_group IS NULL), '[]'),
         'mode', queen.log_mode_v1(ARRAY[p.id]),
         'queueConfig', jsonb_build_object('leaseTime', q.lease_time, 'retryLimit', q.retry_limit, 'priority', q.priority,
             'ttl', q.ttl, 'retryDelay', q.retry_delay) || queen.queue_failure_options_v1(q)) || t.r_members
@@ -241,7 +263,8 @@ AS $$
     FROM queen.log_partitions AS p
     JOIN queen.queues AS q ON q.id = p.queue_id
     CROSS JOIN LATERAL queen.log_consumption_v1(ARRAY[p.id]) AS g
-    CROSS JOIN LATERAL queen.log_message_progress_v2(q.has_sqs, p.id, p.replay_end, p_off, g.r_done, g.r_leased, g.r_committed) AS t
+    CROSS JOIN LATERAL queen.log_message_progress_v3(q.has_sqs, p.id, p.replay_end, p_off, g.r_done, g.r_leased, g.r_committed,
+        queen.log_unordered_offsets_v1(p.id)) AS t
     LEFT JOIN LATERAL (
         SELECT x.id, x.error, x.sealed_error, x.retry_count FROM queen.log_dlq AS x
         WHERE x.partition_id = p.id AND x."offset" = p_off
@@ -265,7 +288,8 @@ SET enable_seqscan = off
 SET jit = off
 AS $$
     WITH readers AS MATERIALIZED (
-        SELECT r.r_pid, r.r_group COLLATE "C" AS name, r.r_committed, c.skipped, c.total_consumed, m.offsets, m.ords, m.only_groups,
+        SELECT r.r_pid, r.r_group COLLATE "C" AS name, r.r_committed, (k.c).skipped, (k.c).total_consumed, m.offsets, m.ords, m.only_groups,
+               CASE WHEN queen.log_unordered_v1(r.r_pid) THEN (queen.log_group_offsets_v1(r.r_pid, r.r_group, r.r_committed)).r_passed END AS passed,
                (SELECT queen.log_conflates_v1(q.tenant_id, q.id, r.r_group)
                 FROM queen.queues AS q WHERE q.id = (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = r.r_pid)) AS conflates
         FROM (
@@ -274,8 +298,8 @@ AS $$
             FROM unnest(p_pids, p_offsets) WITH ORDINALITY AS u (pid, off, ord)
             GROUP BY u.pid
         ) AS m
-        JOIN queen.log_readers_of_v1(p_pids) AS r ON r.r_pid = m.pid AND r.r_committed >= ANY (m.offsets)
-        LEFT JOIN LATERAL queen.log_consumer_of_v1(r.r_pid, r.r_group) AS c ON TRUE
+        JOIN queen.log_readers_of_v1(p_pids) AS r ON r.r_pid = m.pid AND (r.r_committed >= ANY (m.offsets) OR queen.log_unordered_v1(m.pid))
+        LEFT JOIN LATERAL queen.log_cursor_for_v1(r.r_pid, r.r_group, 0, 9223372036854775807) AS k ON TRUE
     ), passed AS MATERIALIZED (
         SELECT m.ord, r.name, COALESCE(
                    (SELECT e ->> 2 FROM jsonb_array_elements(r.skipped) AS e WHERE m.off BETWEEN (e -> 0)::BIGINT AND (e -> 1)::BIGINT LIMIT 1),
@@ -284,7 +308,7 @@ AS $$
                    CASE WHEN COALESCE(r.total_consumed, 0) = 0 THEN 'start' WHEN r.conflates AND m.off < r.r_committed THEN 'conflation' END) AS reason
         FROM readers AS r
         CROSS JOIN LATERAL unnest(r.offsets, r.ords, r.only_groups) AS m (off, ord, only_group)
-        WHERE m.off <= r.r_committed AND (m.only_group IS NULL OR m.only_group = r.name COLLATE "default")
+        WHERE (m.off <= r.r_committed OR m.off <@ r.passed) AND (m.only_group IS NULL OR m.only_group = r.name COLLATE "default")
     )
     SELECT p.ord::INTEGER, jsonb_build_object(
                'groups', (array_agg(jsonb_build_object('group', p.name, 'reason', p.reason) ORDER BY p.name) FILTER (WHERE p.reason IS NOT NULL))[:p_groups],

@@ -42,14 +42,17 @@ BEGIN
     -- The lateral join finds the cursors by key. With one ORDER BY for both columns, the planner
     -- would read the whole index in order. A locked row keeps its ctid.
     FOR v_group IN
-        SELECT c.consumer_group AS name, array_agg(u.pid) AS pids, array_agg(u.last) AS lasts, array_agg(c.row_id) AS row_id,
+        SELECT c.consumer_group AS name, array_agg(c.partition_id) AS pids, array_agg(least(u.last, c.range_end)) AS lasts,
+               array_agg(c.row_id) AS row_id,
                bool_or(c.blocked) AS blocked
         FROM (SELECT * FROM unnest(p_pids, p_lasts) AS x (pid, last) ORDER BY x.pid) AS u
         CROSS JOIN LATERAL (
-            SELECT x.ctid AS row_id, x.consumer_group, num_nonnulls(x.worker_id, x.retry_at, x.halted_offset, x.given_up_offset) > 0 AS blocked
+            SELECT x.ctid AS row_id, x.partition_id, x.consumer_group, x.range_end,
+                   num_nonnulls(x.worker_id, x.retry_at, x.halted_offset, x.given_up_offset) > 0 AS blocked
             FROM queen.log_consumers AS x
-            WHERE x.partition_id = u.pid AND (x.committed < u.last OR x.failed_at < p_cutoff)
-            ORDER BY x.consumer_group COLLATE "C"
+            WHERE x.partition_id BETWEEN u.pid AND queen.log_last_cursor_id_v1(u.pid)
+              AND (x.committed < least(u.last, x.range_end) OR x.failed_at < p_cutoff)
+            ORDER BY x.partition_id, x.consumer_group COLLATE "C"
             FOR UPDATE
         ) AS c
         GROUP BY c.consumer_group
@@ -57,7 +60,9 @@ BEGIN
         UPDATE queen.log_consumers AS c
         SET committed = u.last, batch_end = NULL, worker_id = NULL, lease_expires_at = NULL, lease_acquired_at = NULL,
             attempt_offset = NULL, attempt_count = 0, implicit_acks = NULL, superseded = queen.log_supersede_v1(c.superseded, c.worker_id),
-            skipped = queen.log_skipped_after_v1(c.skipped, c.committed, u.last, 'unknown')
+            skipped = CASE WHEN c.assigned_end > c.committed THEN queen.log_skipped_merged_v1(c.skipped, jsonb_build_array(jsonb_build_array(c.committed + 1, u.last, 'unknown')))
+                           ELSE queen.log_skipped_after_v1(c.skipped, c.committed, u.last, 'unknown') END,
+            total_consumed = queen.log_consumed_v1(c), retry_at = COALESCE(queen.log_due_again_v1(c.range_end, u.last), c.retry_at)
         FROM unnest(v_group.row_id, v_group.lasts) AS u (row_id, last)
         WHERE c.ctid = u.row_id AND c.committed < u.last;
         PERFORM queen.log_release_holds_v1(v_group.pids, v_group.name);
@@ -244,9 +249,10 @@ BEGIN
         ) AS l;
         v_pids := v_pids[:p_partitions];
     ELSE
-        SELECT ARRAY[p.id], ARRAY[p.name] INTO v_pids, v_names FROM queen.log_partition_named_v1(v_queue, p_partition) AS p;
+        SELECT array_agg(p.id), array_agg(p.name) INTO v_pids, v_names FROM queen.log_logs_named_v1(v_queue, p_partition) AS p WHERE p.name >= p_from;
+        v_pids := v_pids[:p_partitions];
         -- After the first step, cleanup may have removed the emptied partition.
-        IF NOT FOUND AND p_cutoff IS NULL
+        IF v_pids IS NULL AND p_cutoff IS NULL
            AND NOT EXISTS (SELECT FROM queen.message_traces AS t WHERE t.queue_id = v_queue AND t.partition_name = p_partition) THEN
             r_missing := 'partition';
             RETURN;

@@ -35,7 +35,7 @@ BEGIN
     INTO v_times, v_ids, r_deliver_at, r_id, r_deleted
     FROM (
         SELECT d.deliver_at, d.id, row_number() OVER (ORDER BY hashtextextended(d.queue, 0), d.deliver_at, d.id) AS n,
-               d.queue = p_queue AND d."partition" = COALESCE(p_partition, d."partition")
+               d.queue = p_queue AND (p_partition IS NULL OR queen.log_user_name_v1(d."partition") = p_partition)
                    AND d.created_at NOT BETWEEN r_cutoff AND clock_timestamp() AS chosen
         FROM queen.log_staged_delayed AS d
         WHERE d.tenant_id = p_tenant AND hashtextextended(d.queue, 0) <= v_key
@@ -64,7 +64,6 @@ SET enable_mergejoin = off
 SET jit = off
 AS $$
 DECLARE
-    v_only   SMALLINT := CASE WHEN p_partition IS NOT NULL THEN queen.log_staged_shard_v1(p_queue, p_partition) END;
     v_shards SMALLINT[];
     v_ids    BIGINT[];
     v_key    BIGINT := hashtextextended(p_queue, 0);
@@ -76,9 +75,9 @@ BEGIN
     INTO v_shards, v_ids, r_shard, r_id, r_deleted
     FROM (
         SELECT s.shard, s.id, row_number() OVER () AS n,
-               s.queue = p_queue AND s."partition" = COALESCE(p_partition, s."partition")
+               s.queue = p_queue AND (p_partition IS NULL OR queen.log_user_name_v1(s."partition") = p_partition)
                    AND s.created_at NOT BETWEEN r_cutoff AND clock_timestamp() AS chosen
-        FROM generate_series(COALESCE(p_shard, v_only, 0), COALESCE(v_only, 63)) AS g (shard)
+        FROM (SELECT x FROM queen.log_staged_shards_of_v1(p_queue, p_partition) AS x WHERE x >= COALESCE(p_shard, 0)) AS g (shard)
         CROSS JOIN LATERAL (
             SELECT r.shard, r.id, r.queue, r."partition", r.created_at FROM queen.log_staged AS r
             WHERE r.shard = g.shard AND r.tenant_id = p_tenant AND hashtextextended(r.queue, 0) <= v_key

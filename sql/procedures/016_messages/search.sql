@@ -41,7 +41,8 @@ BEGIN
             ORDER BY p.name
             LIMIT v_left;
         ELSE
-            RETURN QUERY SELECT v_queue.r_name, p.name, p.id, p.log_start, p.last_offset FROM queen.log_partition_named_v1(v_queue.r_id, v_only) AS p;
+            RETURN QUERY
+            SELECT v_queue.r_name, p.name, p.id, p.log_start, p.last_offset FROM queen.log_logs_named_v1(v_queue.r_id, v_only) AS p WHERE p.name >= v_from;
         END IF;
         GET DIAGNOSTICS v_rows = ROW_COUNT;
         v_left := v_left - v_rows;
@@ -158,8 +159,8 @@ LANGUAGE sql STABLE
 SET enable_seqscan = off
 SET jit = off
 AS $$
-    SELECT COALESCE(jsonb_agg(jsonb_build_object(
-               'id', l.id, 'transactionId', l.transaction_id, 'queue', l.queue, 'partition', l.name, 'partitionId', l.partition_id,
+    SELECT COALESCE(jsonb_agg(queen.log_name_json_v1('partition', l.name) || jsonb_build_object(
+               'id', l.id, 'transactionId', l.transaction_id, 'queue', l.queue, 'partitionId', l.partition_id,
                'offset', NULLIF(l."offset", -1), 'consumerGroup', l.consumer_group, 'errorMessage', queen.short_error_v1(l.error),
                'failedAt', queen.iso_ms_v1(l.failed_at)) || queen.sealed_error_members_v1(l.sealed_error) ORDER BY l.failed_at DESC, l.id), '[]')
     FROM (
@@ -171,7 +172,7 @@ AS $$
             CROSS JOIN LATERAL (SELECT n.name, n.queue_id FROM queen.log_partitions AS n WHERE n.id = d.partition_id OFFSET 0) AS p
             CROSS JOIN LATERAL (SELECT n.r_name FROM queen.log_search_queues_v1(p_filters) AS n WHERE n.r_id = p.queue_id OFFSET 0) AS q
             WHERE hashtextextended(d.transaction_id, 0) = hashtextextended(t.id, 0) AND d.transaction_id = t.id
-              AND p.name = COALESCE(p_filters ->> 'partition', p.name)
+              AND (p_filters ->> 'partition' IS NULL OR queen.log_user_name_v1(p.name) = p_filters ->> 'partition')
             ORDER BY d.failed_at DESC
             LIMIT p_limit
         ) AS x

@@ -63,9 +63,8 @@ SET jit = off
 AS $$
 BEGIN
     RETURN ARRAY(
-        SELECT jsonb_build_object(
+        SELECT queen.log_name_json_v1('name', p.name) || jsonb_build_object(
                    'id', p.id,
-                   'name', p.name,
                    'queue', q.name,
                    'createdAt', queen.iso_ms_v1(p.created_at),
                    'lastWriteAt', queen.iso_ms_v1(queen.log_written_at_v1(p.last_write_at, p.written_at)),
@@ -75,8 +74,8 @@ BEGIN
                    'pending', b.r_pending,
                    'lagSeconds', queen.seconds_since_v1(b.r_since),
                    'deadLetters', (SELECT count(*) FROM queen.log_dlq AS d WHERE d.partition_id = p.id),
-                   'haltedGroups', (SELECT count(c.halted_offset) FROM queen.log_consumers AS c WHERE c.partition_id = p.id),
-                   'waitingGroups', (SELECT count(*) FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND c.retry_at > now()),
+                   'haltedGroups', (SELECT count((queen.log_shown_v1(c)).halted_offset) FROM queen.log_consumers AS c WHERE c.partition_id = p.id),
+                   'waitingGroups', (SELECT count(*) FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND (queen.log_shown_v1(c)).retry_at > now()),
                    'pausedGroups', (
                        SELECT count(*) FROM queen.log_readers_of_v1(ARRAY[p.id]) AS r
                        WHERE q.has_pauses AND queen.log_paused_until_v1(p.queue_id, r.r_group, p.name) > now()))
@@ -112,7 +111,7 @@ DECLARE
     v_pid   UUID;
 BEGIN
     SELECT * INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
-    SELECT p.id INTO v_pid FROM queen.log_partition_named_v1(v_queue.id, p_partition) AS p;
+    SELECT p.id INTO v_pid FROM queen.log_one_log_named_v1(v_queue.id, p_partition) AS p;
     IF v_pid IS NULL THEN
         RETURN jsonb_build_object('error', CASE WHEN v_queue.id IS NULL THEN 'Queue not found' ELSE 'Partition not found' END);
     END IF;

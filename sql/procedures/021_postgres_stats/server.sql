@@ -97,7 +97,7 @@ AS $$
     WHERE current_setting('synchronous_standby_names') <> '' AND CASE
         WHEN r.rolname = session_user THEN current_setting('synchronous_commit')
         WHEN r.rolcanlogin AND NOT has_table_privilege(r.oid, 'queen.log_segments', 'INSERT')
-             AND has_function_privilege(r.oid, 'queen.send(text, jsonb, text, text, jsonb, timestamptz)', 'EXECUTE')
+             AND has_function_privilege(r.oid, 'queen.send(text, jsonb, text, text, jsonb, timestamptz, boolean)', 'EXECUTE')
         THEN COALESCE((
             SELECT lower(split_part(c.entry, '=', 2))
             FROM pg_catalog.pg_db_role_setting AS s CROSS JOIN unnest(s.setconfig) AS c (entry)

@@ -251,8 +251,8 @@ $$;
 -- Sums the lag of each group and queue over one page of at most p_limit partitions, by ascending id
 -- from p_first. r_next is where the next page starts, or NULL on the last page.
 --
--- r_partitions counts the partitions that have messages for the group and are not held. r_halted
--- counts the halted ones. The pauses are joined, which is much faster than a lookup for each partition.
+-- r_partitions counts the partitions that have messages for the group and are not held, with each such unordered message as one.
+-- r_halted counts the halted partitions. The pauses are joined, which is much faster than a lookup for each partition.
 CREATE OR REPLACE FUNCTION queen.group_lag_page_v2(p_first UUID, p_limit INTEGER, p_max_queues INTEGER)
 RETURNS TABLE (r_queue TEXT, r_group TEXT, r_lag BIGINT, r_partitions BIGINT, r_halted BIGINT, r_next UUID)
 LANGUAGE plpgsql STABLE
@@ -285,10 +285,10 @@ BEGIN
         SELECT r.r_queue_id AS queue_id, r.r_group COLLATE "C" AS consumer_group,
                sum(COALESCE(CASE WHEN v_sqs AND r.r_group = '__sqs__' THEN
                    (SELECT b.r_pending FROM queen.sqs_group_backlog_v1(r.r_group, r.r_pid, r.r_next, r.r_pending) AS b) END, r.r_pending)) AS pending,
-               count(*) FILTER (WHERE r.r_pending > 0 AND z.queue_id IS NULL AND (r.r_halted OR r.r_retry_at > now()) IS NOT TRUE) AS with_work,
+               COALESCE(sum(r.r_handlers) FILTER (WHERE z.queue_id IS NULL), 0) AS with_work,
                count(*) FILTER (WHERE r.r_halted) AS halted
-        FROM queen.log_readers_v2(p_first, v_last) AS r
-        LEFT JOIN pauses AS z ON z.queue_id = r.r_queue_id AND z.consumer_group = r.r_group AND z.partition_name = r.r_name
+        FROM queen.log_readers_v3(p_first, v_last) AS r
+        LEFT JOIN pauses AS z ON z.queue_id = r.r_queue_id AND z.consumer_group = r.r_group AND z.partition_name = queen.log_user_name_v1(r.r_name)
         GROUP BY 1, 2
     )
     SELECT min(l.r_label COLLATE "C"), s.consumer_group, sum(s.pending)::BIGINT,
@@ -319,12 +319,15 @@ AS $$
 $$;
 
 -- Lists the limits of all tenants for the metrics, at most p_limit of them. Queues that share a label are summed.
-CREATE OR REPLACE FUNCTION queen.group_limits_v1(p_max_queues INTEGER, p_limit INTEGER)
-RETURNS TABLE (r_queue TEXT, r_group TEXT, r_rate DOUBLE PRECISION, r_partition_rate DOUBLE PRECISION)
+-- A limit that a group lacks is 0, and r_running counts what runs under maxRunning.
+CREATE OR REPLACE FUNCTION queen.group_limits_v2(p_max_queues INTEGER, p_limit INTEGER)
+RETURNS TABLE (r_queue TEXT, r_group TEXT, r_rate DOUBLE PRECISION, r_partition_rate DOUBLE PRECISION, r_share_rate DOUBLE PRECISION,
+               r_max_running BIGINT, r_share_max_running BIGINT, r_running BIGINT)
 LANGUAGE sql STABLE
 SET jit = off
 AS $$
-    SELECT n.r_label, l.consumer_group, COALESCE(sum(l.rate), 0), COALESCE(max(l.partition_rate), 0)
+    SELECT n.r_label, l.consumer_group, COALESCE(sum(l.rate), 0), COALESCE(max(l.partition_rate), 0), COALESCE(max(l.share_rate), 0),
+           COALESCE(sum(l.max_running), 0), COALESCE(max(l.share_max_running), 0), sum(cardinality((queen.log_running_v1(l.running, l.consumer_group)).r_cursors))
     FROM queen.log_limits AS l
     JOIN queen.queue_labels_v1(p_max_queues) AS n ON n.r_queue = l.queue_id
     GROUP BY 1, 2

@@ -17,7 +17,7 @@ CREATE OR REPLACE FUNCTION queen.log_schedule_view_v1(s queen.log_schedules)
 RETURNS JSONB
 LANGUAGE sql STABLE
 AS $$
-    SELECT jsonb_build_object('queue', s.queue, 'key', s.schedule_key, 'partition', s."partition",
+    SELECT queen.log_name_json_v1('partition', s."partition") || jsonb_build_object('queue', s.queue, 'key', s.schedule_key,
         'cron', s.cron, 'timezone', s.timezone, 'everyMs', s.every_ms, 'paused', s.next_at IS NULL,
         'nextAt', queen.iso_ms_v1(s.next_at), 'lastAt', queen.iso_ms_v1(s.last_at), 'lastError', s.last_error,
         'producerSub', s.producer_sub, 'createdAt', queen.iso_ms_v1(s.created_at), 'updatedAt', queen.iso_ms_v1(s.updated_at))

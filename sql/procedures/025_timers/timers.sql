@@ -71,6 +71,7 @@ AS $$
         WHEN jsonb_typeof(p_op -> 'txn') NOT IN ('string', 'null') THEN 'txn must be a text'
         WHEN octet_length(p_op ->> 'txn') > 1024 THEN 'txn has more than 1024 bytes'
         WHEN jsonb_typeof(p_op -> 'payload') IS DISTINCT FROM 'string' THEN 'payload must be a base64 text'
+        WHEN jsonb_typeof(p_op -> 'ordered') NOT IN ('boolean', 'null') THEN 'ordered must be true or false'
         WHEN jsonb_typeof(p_op -> 'payloadZstd') NOT IN ('boolean', 'null') OR jsonb_typeof(p_op -> 'encrypted') NOT IN ('boolean', 'null')
             THEN 'payloadZstd and encrypted must be true or false'
         -- This avoids a regular expression, which would cost as much as the insert.
@@ -100,7 +101,7 @@ DECLARE
     v_zstd      BOOLEAN := COALESCE(p_op -> 'payloadZstd' = 'true', FALSE);
     v_key_id    TEXT := CASE WHEN p_op -> '_sealed' = 'true' THEN queen.current_key_id_v1() END;
     v_encrypted BOOLEAN := v_key_id IS NOT NULL OR COALESCE(p_op -> 'encrypted' = 'true', FALSE);
-    v_partition TEXT := COALESCE(p_op ->> 'partition', 'Default');
+    v_partition TEXT := queen.log_stored_name_v1(COALESCE(p_op ->> 'partition', 'Default'), p_op -> 'ordered' <> 'false');
     v_headers   JSONB := NULLIF(NULLIF(p_op -> 'headers', 'null'), '{}');
     v_status    TEXT;
 BEGIN
@@ -254,7 +255,7 @@ CREATE OR REPLACE FUNCTION queen.log_timer_view_v1(t queen.log_timers, p_now TIM
 RETURNS JSONB
 LANGUAGE sql STABLE
 AS $$
-    SELECT jsonb_build_object('queue', t.queue, 'timerKey', COALESCE(t.former_key, t.timer_key), 'partition', t."partition",
+    SELECT queen.log_name_json_v1('partition', t."partition") || jsonb_build_object('queue', t.queue, 'timerKey', COALESCE(t.former_key, t.timer_key),
         'deliverAt', queen.iso_us_v1(t.deliver_at), 'txn', t.txn, 'messageId', t.message_id,
         'payloadZstd', t.payload_zstd, 'encrypted', t.encrypted, 'producerSub', t.producer_sub,
         'attempts', t.attempts, 'lastError', t.last_error,

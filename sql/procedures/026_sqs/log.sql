@@ -13,7 +13,8 @@ CREATE OR REPLACE FUNCTION queen.sqs_is_group_v1(p_partition TEXT)
 RETURNS BOOLEAN
 LANGUAGE sql IMMUTABLE
 AS $$
-    SELECT p_partition <> ALL ('{Default,sqs-0,sqs-1,sqs-2,sqs-3,sqs-4,sqs-5,sqs-6,sqs-7,sqs-8,sqs-9,sqs-10,sqs-11,sqs-12,sqs-13,sqs-14,sqs-15}')
+    SELECT queen.log_user_name_v1(p_partition)
+        <> ALL ('{Default,sqs-0,sqs-1,sqs-2,sqs-3,sqs-4,sqs-5,sqs-6,sqs-7,sqs-8,sqs-9,sqs-10,sqs-11,sqs-12,sqs-13,sqs-14,sqs-15}')
 $$;
 
 -- Lists the open messages by state, for sums over a queue or a partition. Visible ones include those that wait

@@ -13,7 +13,7 @@ LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
     RETURN CASE WHEN NOT EXISTS (SELECT FROM queen.log_group_pause_v1(p_queue_id, '__sqs__')) THEN ARRAY(
-        SELECT p.id FROM queen.log_pauses AS z CROSS JOIN LATERAL queen.log_partition_named_v1(p_queue_id, z.partition_name) AS p
+        SELECT p.id FROM queen.log_pauses AS z CROSS JOIN LATERAL queen.log_logs_named_v1(p_queue_id, z.partition_name) AS p
         WHERE z.queue_id = p_queue_id AND z.consumer_group = '__sqs__' AND z.paused_until > now()) END;
 END
 $$;
@@ -269,7 +269,7 @@ BEGIN
         FROM (SELECT generate_subscripts(v_requests, 1)) AS u (i)
         CROSS JOIN LATERAL (SELECT x.* FROM queen.sqs_messages AS x WHERE x.partition_id = v_pids[i] AND x.last_offset = v_offsets[i] OFFSET 0) AS m
         LEFT JOIN LATERAL (
-            SELECT p.name, queen.sqs_sequence_v1(p.created_at) AS sequence, s.base_offset, s.end_offset, s.created_at, queen.log_blob_size(s.blob) AS size, s.blob
+            SELECT queen.log_user_name_v1(p.name) AS name, queen.sqs_sequence_v1(p.created_at) AS sequence, s.base_offset, s.end_offset, s.created_at, queen.log_blob_size(s.blob) AS size, s.blob
             FROM (SELECT g.* FROM queen.log_segments AS g WHERE g.partition_id = v_pids[i] AND g.base_offset <= v_offsets[i]
                   ORDER BY g.base_offset DESC LIMIT 1) AS s
             CROSS JOIN LATERAL queen.log_partition_of_v1(s.partition_id) AS p

@@ -58,8 +58,8 @@ AS $$
     SELECT NULL, unnest(t.names), t.rule, t.listed, NULL, NULL, NULL
     FROM (VALUES
         ('dependent', FALSE, ARRAY['queen.log_partitions', 'queen.log_segments', 'queen.log_segment_keys', 'queen.log_txns',
-            'queen.log_consumers', 'queen.log_dlq', 'queen.log_pauses', 'queen.log_limits', 'queen.consumer_watermarks', 'queen.queue_lag_metrics',
-            'queen.queue_parked_replica', 'queen.message_trace_names', 'queen.webhooks',
+            'queen.log_consumers', 'queen.log_dlq', 'queen.log_pauses', 'queen.log_limits', 'queen.log_share_limits', 'queen.consumer_watermarks',
+            'queen.queue_lag_metrics', 'queen.queue_parked_replica', 'queen.message_trace_names', 'queen.webhooks',
             'queen.sqs_queues', 'queen.sqs_messages', 'queen.sqs_counts', 'queen.sqs_fairness', 'queen.sqs_dedup', 'queen.sqs_move_tasks']),
         ('grants', TRUE, ARRAY['queen.kv_quota', 'queen.ephemeral_quota', 'queen_streams.quota', 'queen.application_roles']),
         ('kept', FALSE, ARRAY['queen.scan_starts', 'queen.scan_rewinds']),

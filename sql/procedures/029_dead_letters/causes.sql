@@ -65,7 +65,7 @@ AS $$
     JOIN queen.log_dlq AS d ON d.partition_id = p.id
     WHERE d.sealed_error IS NOT NULL AND q.tenant_id = (p_filters ->> '_tenant')::UUID
       AND (p_filters ->> 'queue' IS NULL OR q.name = p_filters ->> 'queue')
-      AND (p_filters ->> 'partition' IS NULL OR p.name = p_filters ->> 'partition')
+      AND (p_filters ->> 'partition' IS NULL OR p.name = ANY (queen.log_stored_names_v1(p_filters ->> 'partition')))
       AND (p_filters ->> 'consumerGroup' IS NULL OR d.consumer_group = p_filters ->> 'consumerGroup')
       AND (p_filters ->> 'from' IS NULL OR d.failed_at >= (p_filters ->> 'from')::TIMESTAMPTZ)
       AND (p_filters ->> 'to' IS NULL OR d.failed_at <= (p_filters ->> 'to')::TIMESTAMPTZ)
@@ -100,7 +100,7 @@ BEGIN
             JOIN queen.log_dlq AS d ON d.partition_id = p.id
             WHERE q.tenant_id = v_tenant AND q.name ~ queen.listed_queues_v1()
               AND (v_queue IS NULL OR q.name = v_queue)
-              AND (v_partition IS NULL OR p.name = v_partition)
+              AND (v_partition IS NULL OR p.name = ANY (queen.log_stored_names_v1(v_partition)))
               AND CASE WHEN v_pids IS NULL THEN p.queue_id = ANY (v_queues) ELSE d.partition_id = ANY (v_pids) END
               AND (v_group IS NULL OR d.consumer_group = v_group)
               AND (v_since IS NULL OR d.failed_at >= v_since)

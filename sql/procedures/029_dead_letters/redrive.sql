@@ -40,7 +40,7 @@ RETURNS TABLE (r_pid UUID)
 LANGUAGE sql STABLE
 AS $$
     SELECT p.id FROM queen.log_partitions AS p
-    WHERE p.queue_id = p_queue_id AND (p_filters ->> 'partition' IS NULL OR p.name = p_filters ->> 'partition')
+    WHERE p.queue_id = p_queue_id AND (p_filters ->> 'partition' IS NULL OR p.name = ANY (queen.log_stored_names_v1(p_filters ->> 'partition')))
 $$;
 
 -- Converts the keys of a filter whose casts the planner would otherwise repeat for every row.

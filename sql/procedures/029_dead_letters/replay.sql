@@ -317,7 +317,7 @@ BEGIN
         JOIN queen.log_partitions AS p ON p.id = d.partition_id
         JOIN queen.queues AS q ON q.id = p.queue_id
         WHERE q.tenant_id = v_tenant AND q.name = v_queue
-          AND (v_partition IS NULL OR p.name = v_partition)
+          AND (v_partition IS NULL OR p.name = ANY (queen.log_stored_names_v1(v_partition)))
           AND CASE WHEN v_pids IS NULL THEN p.queue_id = ANY (v_queues) ELSE d.partition_id = ANY (v_pids) END
           AND (v_group IS NULL OR d.consumer_group = v_group)
           AND (v_since IS NULL OR d.failed_at >= v_since)

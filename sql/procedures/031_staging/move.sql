@@ -18,6 +18,16 @@ AS $$
     SELECT (hashtextextended(p_partition COLLATE "C", hashtextextended(p_queue COLLATE "C", 0)) & 63)::SMALLINT
 $$;
 
+-- Lists the shards that can have messages of a partition or, if that is NULL, of a queue, in ascending order. The body is inlined.
+CREATE OR REPLACE FUNCTION queen.log_staged_shards_of_v1(p_queue TEXT, p_partition TEXT)
+RETURNS SETOF INTEGER
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT g.shard FROM generate_series(0, 63) AS g (shard)
+    WHERE p_partition IS NULL
+       OR g.shard IN (queen.log_staged_shard_v1(p_queue, p_partition), queen.log_staged_shard_v1(p_queue, queen.log_stored_name_v1(p_partition, FALSE)))
+$$;
+
 -- Stores one segment in each of the given partitions, which must be distinct, and deletes the staged
 -- rows that it was made from. p_rows, p_ids and p_seg_of (1-based segment position) list those rows,
 -- and p_row_counts has their number for each segment. It exceeds p_msg_counts by the duplicates that

@@ -1,7 +1,6 @@
 -- queen.ack: the ack that an application runs inside its own transaction.
 --
--- Locks: one log_consumers row FOR UPDATE, until the caller's transaction ends. A second call for that
--- cursor also takes the partition row FOR KEY SHARE (see 005_log_ack/ack.sql).
+-- Locks: one log_consumers row FOR UPDATE, until the caller's transaction ends.
 
 -- Does the work of queen.ack with the rights of the schema's owner.
 --

@@ -70,7 +70,7 @@ BEGIN
         -- An unknown partition passes, and its ack fails as it does for every role.
         p_queue := COALESCE(p_queue, (
             SELECT (SELECT q.name FROM queen.queues AS q WHERE q.id = p.queue_id AND q.tenant_id = v_tenants[1])
-            FROM queen.log_partitions AS p WHERE p.id = p_partition));
+            FROM queen.log_partitions AS p WHERE p.id = queen.log_pid_v1(p_partition)));
         IF p_queue IS NOT NULL AND NOT queen.application_covers_v1(v_queues, p_queue) THEN
             RAISE EXCEPTION 'role "%" is limited to some queues, and % is not among them', v_name,
                 COALESCE('that of partition ' || p_partition, quote_literal(p_queue)) USING ERRCODE = 'insufficient_privilege',
@@ -117,7 +117,7 @@ LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-    v_owner REGROLE := (SELECT p.proowner FROM pg_proc AS p WHERE p.oid = 'queen.send(text, jsonb, text, text, jsonb, timestamptz)'::regprocedure);
+    v_owner REGROLE := (SELECT p.proowner FROM pg_proc AS p WHERE p.oid = 'queen.send(text, jsonb, text, text, jsonb, timestamptz, boolean)'::regprocedure);
     v_role  REGROLE := (SELECT r.oid FROM pg_roles AS r WHERE r.rolname::TEXT = p_role COLLATE "C");
 BEGIN
     -- GRANT and REVOKE would only warn.

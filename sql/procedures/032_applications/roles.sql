@@ -121,7 +121,7 @@ BEGIN
         EXECUTE 'REVOKE ALL ON DOMAIN queen.application_caller FROM PUBLIC';
     END IF;
     FOR v_function IN
-        SELECT p.oid::regprocedure AS name, substring(p.proname FROM '^(?:application_)?(send|ack)(?:_v1)?$') AS serves
+        SELECT p.oid::regprocedure AS name, p.proname, substring(p.proname FROM '^(?:application_)?(send|ack)(?:_v1)?$') AS serves
         FROM pg_proc AS p
         WHERE p.pronamespace = 'queen'::regnamespace AND has_function_privilege('public', p.oid, 'EXECUTE')
           AND (p.prosecdef OR p.proname IN ('send', 'ack', 'grant_application', 'revoke_application') OR starts_with(p.proname, 'application_'))
@@ -129,7 +129,10 @@ BEGIN
         EXECUTE format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', v_function.name);
         CONTINUE WHEN v_function.serves IS NULL;
         FOR v_role IN
-            SELECT g.r_role FROM queen.application_grants_v1() AS g WHERE g.r_role IS NOT NULL
+            -- A function with a new parameter gets the privileges of its previous form, so what was revoked stays revoked.
+            SELECT g.r_role FROM queen.application_grants_v1() AS g
+            WHERE g.r_role IS NOT NULL AND (v_function.proname <> v_function.serves
+                OR (SELECT count(*) FROM pg_proc AS p WHERE p.pronamespace = 'queen'::regnamespace AND p.proname = v_function.proname) = 1)
             UNION
             -- The operator may have granted queen.send or queen.ack by hand.
             SELECT x.grantee FROM pg_proc AS p CROSS JOIN aclexplode(p.proacl) AS x

@@ -16,7 +16,8 @@ CREATE OR REPLACE FUNCTION queen.application_send_v1(
     "partition"    TEXT,
     transaction_id TEXT,
     headers        JSONB,
-    deliver_at     TIMESTAMPTZ
+    deliver_at     TIMESTAMPTZ,
+    ordered        BOOLEAN DEFAULT TRUE
 )
 RETURNS UUID
 LANGUAGE plpgsql SECURITY DEFINER
@@ -33,7 +34,7 @@ DECLARE
     v_window  INT;
 BEGIN
     -- An operator who revokes queen.send expects that to be enough.
-    IF has_function_privilege(p_caller, 'queen.send(text, jsonb, text, text, jsonb, timestamptz)'::regprocedure, 'EXECUTE') IS NOT TRUE THEN
+    IF has_function_privilege(p_caller, 'queen.send(text, jsonb, text, text, jsonb, timestamptz, boolean)'::regprocedure, 'EXECUTE') IS NOT TRUE THEN
         RAISE EXCEPTION 'permission denied for function send' USING ERRCODE = 'insufficient_privilege';
     END IF;
     IF (queue COLLATE "C" <> '' AND "partition" COLLATE "C" <> '' AND COALESCE(transaction_id, '-') COLLATE "C" <> ''
@@ -71,6 +72,10 @@ BEGIN
         "partition" := COALESCE(NULLIF("partition" COLLATE "C", ''), 'Default');
         transaction_id := NULLIF(transaction_id COLLATE "C", '');
         headers := NULLIF(NULLIF(headers, 'null'), '{}');
+    END IF;
+
+    IF NOT ordered THEN
+        "partition" := queen.log_stored_name_v1("partition", FALSE);
     END IF;
 
     -- This saves the call of application_tenant_v2 for a role with a grant of its own for all queues, and for the owner.
@@ -119,13 +124,14 @@ CREATE OR REPLACE FUNCTION queen.send(
     "partition"    TEXT DEFAULT 'Default',
     transaction_id TEXT DEFAULT NULL,
     headers        JSONB DEFAULT NULL,
-    deliver_at     TIMESTAMPTZ DEFAULT NULL
+    deliver_at     TIMESTAMPTZ DEFAULT NULL,
+    ordered        BOOLEAN DEFAULT TRUE
 )
 RETURNS UUID
 LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-    RETURN queen.application_send_v1(CURRENT_USER::TEXT COLLATE "default", queue, payload, "partition", transaction_id, headers, deliver_at);
+    RETURN queen.application_send_v1(CURRENT_USER::TEXT COLLATE "default", queue, payload, "partition", transaction_id, headers, deliver_at, ordered);
 END
 $$;

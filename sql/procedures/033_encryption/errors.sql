@@ -13,7 +13,7 @@ AS $$
 BEGIN
     RETURN (SELECT (SELECT q.encryption_enabled FROM queen.queues AS q WHERE q.id = p.queue_id) FROM queen.log_partition_of_v1(p_pid) AS p) IS TRUE
         OR EXISTS (SELECT FROM queen.log_segment_keys AS k
-                   WHERE k.key_id = ANY (string_to_array(current_setting('queen.key_ids', TRUE), ',')) AND k.partition_id = p_pid);
+                   WHERE k.key_id = ANY (string_to_array(current_setting('queen.key_ids', TRUE), ',')) AND k.partition_id = queen.log_pid_v1(p_pid));
 END
 $$;
 

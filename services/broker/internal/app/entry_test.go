@@ -115,7 +115,7 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 	})
 	must(f, func(c *entry.Call) (admin.Changed, error) { return f.admin.Pause(ctx, c, at, time.Time{}) })
 	require.Empty(t, f.consume(at, ""), "paused")
-	must(f, func(c *entry.Call) (admin.Skipped, error) { return f.admin.Skip(ctx, c, head, nil) })
+	must(f, func(c *entry.Call) (admin.Skipped, error) { return f.admin.Skip(ctx, c, head, admin.Skip{}) })
 	must(f, func(c *entry.Call) (admin.Changed, error) { return f.admin.Resume(ctx, c, at, true) })
 	require.Equal(t, []string{`2`}, f.consume(at, wire.AckDLQ))
 	redriven := must(f, func(c *entry.Call) (settle.Redriven, error) {

@@ -27,6 +27,7 @@ type Acker interface {
 	Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error)
 	Extend(ctx context.Context, tenant uuid.UUID, leaseID string, seconds int, check settle.CursorCheck) (wire.ExtendResult, error)
 	LeaseStates(ctx context.Context, tenant uuid.UUID, leases []store.CursorLease) ([]string, error)
+	Shorten(ctx context.Context, tenant uuid.UUID, leases []store.CursorLease, offsets []int64) ([]string, error)
 	Isolate(ctx context.Context, tenant uuid.UUID, lease store.Isolation) (string, error)
 }
 
@@ -131,6 +132,18 @@ func (s *Messages) CheckLeases(ctx context.Context, call *entry.Call, leases []s
 	}
 	states, err := s.Acks.LeaseStates(ctx, call.Tenant, leases)
 	return states, dbcall.Failed("check leases", err)
+}
+
+// Shorten ends each lease on unordered messages after its offset, and returns its state: shortened, locked or ended.
+func (s *Messages) Shorten(ctx context.Context, call *entry.Call, leases []store.CursorLease, offsets []int64) ([]string, error) {
+	if err := call.Enter(entry.Shorten); err != nil {
+		return nil, err
+	}
+	if err := checkCursors(ctx, call, leases, func(l store.CursorLease) uuid.UUID { return l.PartitionID }); err != nil {
+		return nil, err
+	}
+	states, err := s.Acks.Shorten(ctx, call.Tenant, leases, offsets)
+	return states, dbcall.Failed("shorten leases", err)
 }
 
 // Isolate records that a consumer handles nothing but the message of a lease, and returns the lease's state.

@@ -6,6 +6,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	semconv "go.opentelemetry.io/otel/semconv/v1.37.0"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Traffic is what the span of a request says about its messages. Zero values are left out.
@@ -21,7 +23,7 @@ func Describe(ctx context.Context, t Traffic) {
 		return
 	}
 	for _, a := range []attribute.KeyValue{
-		semconv.MessagingDestinationName(t.Queue), semconv.MessagingDestinationPartitionID(t.Partition), semconv.MessagingConsumerGroupName(t.Group),
+		semconv.MessagingDestinationName(t.Queue), semconv.MessagingDestinationPartitionID(wire.UserName(t.Partition)), semconv.MessagingConsumerGroupName(t.Group),
 	} {
 		if a.Value.AsString() != "" {
 			span.SetAttributes(a)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -207,6 +208,10 @@ func (p *popState) deliver(ctx context.Context, claimed []store.Popped) error {
 		return err
 	}
 	p.tally(claimed)
+	// A push wakes one pop that waits outside a group's line, but unordered messages are for all of them.
+	if i := slices.IndexFunc(claimed, func(c store.Popped) bool { return wire.Unordered(c.Partition) }); i >= 0 && p.group == nil {
+		p.Hub.FreePinned(p.req.Tenant, claimed[i].Queue, claimed[i].Partition, p.req.Query.Group)
+	}
 	if !p.req.Query.AutoAck {
 		p.remember(claimed)
 		p.measure(claimed)
@@ -220,7 +225,7 @@ func (p *popState) args() store.Pop {
 	budget := max(min(p.budget(), int(response)/2/p.overhead()), 1)
 	args := store.Pop{
 		Tenant: p.req.Tenant, Group: q.Group, Budget: budget, LeaseSeconds: q.LeaseSeconds,
-		Worker: p.worker, WorkerName: q.WorkerName, Concurrent: q.Concurrent, AutoAck: q.AutoAck, MaxPartitions: p.partitionLimit(),
+		Worker: p.worker, WorkerName: q.WorkerName, Concurrent: q.Concurrent, AutoAck: q.AutoAck, MaxPartitions: p.partitionLimit(), RangeSize: q.UnorderedBatch,
 		SubMode: q.SubMode, SubFrom: q.SubFrom, MaxBytes: max(response-int64(budget*p.overhead()), 1), MaxStoredBytes: stored,
 	}
 	if p.named() {
@@ -234,7 +239,7 @@ func (p *popState) search(ctx context.Context, args store.Pop) (r store.PopResul
 	p.searched, args.Waited = true, p.waited
 	switch p.req.Route {
 	case Specific:
-		args.Known = p.known(p.req.Partition)
+		args.Known = p.known(p.req.Partition, wire.OtherLog(p.req.Partition))
 		args.SubFrom, args.SubFromAge = p.startsFrom()
 		r, err = p.Store.PopSpecific(ctx, p.req.Queue, p.req.Partition, args)
 		if p.firstAttempt.IsZero() && (!r.Miss.Unregistered || !p.deadline.IsZero()) { // a pop with a time creates no partition
@@ -285,7 +290,7 @@ func (p *popState) pending(ctx context.Context) (bool, error) {
 // their waiters.
 func (p *popState) remember(claimed []store.Popped) {
 	for i := range claimed {
-		p.Partitions.Put(claimed[i].PartitionID, queues.Partition{
+		p.Partitions.Put(claimed[i].Log(), queues.Partition{
 			Tenant: p.req.Tenant, Queue: strings.Clone(p.req.Queue), Partition: claimed[i].Partition,
 		})
 	}

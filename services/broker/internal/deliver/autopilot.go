@@ -63,7 +63,7 @@ func (p *popState) chooseShare() {
 	if p.chosen.lease > 0 { // the group's speed may have changed while the pop was parked
 		p.chosen.batch = p.group.fittingBatch(p.chosen.lease)
 	}
-	if p.chosen.partitions == 0 || p.chosen.lingers {
+	if p.chosen.partitions == 0 || p.chosen.lingers || p.req.Query.UnorderedBatch > 0 && p.group.unordered.Load() {
 		return
 	}
 	pops := int(p.group.users.Load())
@@ -151,9 +151,13 @@ func (p *popState) measure(claimed []store.Popped) {
 		return
 	}
 	c := &claimed[len(claimed)-1]
+	var last store.PoppedCursor
+	for k := range c.Cursors() {
+		last = k
+	}
 	x := &sample{
-		group: g, cursor: store.CursorKey{PartitionID: c.PartitionID, Group: g.name}, worker: p.worker,
-		first: batchStart(c), last: batchEnd(c), messages: p.count, began: now, allowed: batchTime(p.chosen.lease),
+		group: g, cursor: store.CursorKey{PartitionID: last.ID, Group: g.name}, worker: p.worker,
+		first: c.First() + int64(last.Skip), last: last.Last, messages: p.count, began: now, allowed: batchTime(p.chosen.lease),
 	}
 	// A consumer that has finished by the first check is twice as fast as a full batch requires.
 	x.timer = time.AfterFunc(x.allowed/time.Duration(2*autopilotBatch)*time.Duration(x.messages), func() {

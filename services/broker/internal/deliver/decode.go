@@ -41,20 +41,22 @@ const (
 
 // decoding is the reusable state of a result while its segments are decoded.
 type decoding struct {
-	result   *Result
-	encoder  Encoder
-	dst      []byte
-	message  Message
-	failures map[int64]int // of the current partition's messages, by offset
-	stored   string        // the time of the current segment
-	last     sortKey
-	hashes   []byte // of the current partition, if the registry needs them
-	base     int64  // offset of the first message in the current segment
-	count    int    // messages written
-	hash     bool
-	leased   []settle.LeasedPartition // the partitions written, if the registry needs them
-	keys     *envelope.Keyring
-	opened   []byte // the current payload, if it was encrypted
+	result          *Result
+	encoder         Encoder
+	dst             []byte
+	message         Message
+	failures        map[int64]int // of the current partition's messages, by offset
+	ranges          []uuid.UUID   // of the current batch, from that of the next message that begins one
+	rangeSize, left int           // messages in each of them, and left in the current one
+	stored          string        // the time of the current segment
+	last            sortKey
+	hashes          []byte // of the current partition, if the registry needs them
+	base            int64  // offset of the first message in the current segment
+	count           int    // messages written
+	hash            bool
+	leased          []settle.LeasedPartition // the partitions written, if the registry needs them
+	keys            *envelope.Keyring
+	opened          []byte // the current payload, if it was encrypted
 }
 
 // write encodes one frame. Its payload is checked although pushes check theirs: timers
@@ -65,6 +67,12 @@ func (r *decoding) write(index int, f segment.Frame) error {
 		return err
 	}
 	m := &r.message
+	if r.rangeSize > 0 {
+		if r.left == 0 {
+			m.PartitionID, r.ranges, r.left = r.ranges[0].String(), r.ranges[1:], r.rangeSize
+		}
+		r.left--
+	}
 	m.ID, m.TransactionID, m.ProducerSub, m.Data = f.MessageID, f.TransactionID, f.ProducerSub, store.AsJSON(f.Payload)
 	m.Offset, m.HasOffset, m.TraceID, m.HasTrace = r.base+int64(index), true, f.TraceID, f.HasTrace
 	m.Headers, m.CreatedAt = f.Headers, r.last.next(r.stored, f.MessageID)
@@ -123,7 +131,9 @@ func (p *popState) decode(ctx context.Context, claimed []store.Popped) error {
 		}
 		err := p.decodePartition(ctx, r, c)
 		if err == nil {
-			result.PartitionsClaimed++
+			for range c.Cursors() {
+				result.PartitionsClaimed++
+			}
 			continue
 		}
 		damage, ok := errors.AsType[*DamagedError](err)
@@ -183,32 +193,41 @@ func decodedSize(blob []byte) int {
 
 func (p *popState) decodePartition(ctx context.Context, r *decoding, c *store.Popped) error {
 	r.hashes, r.failures = r.hashes[:0], c.History.Failures
+	r.ranges, r.rangeSize, r.left = c.Ranges, c.RangeSize, 0
 	for i := range c.Segments {
 		s := &c.Segments[i]
 		r.stored, r.base = s.CreatedAt, s.Base
 		if i == 0 {
-			r.last = p.ends.before(c.PartitionID, s.Base+int64(s.Start), s.CreatedAt)
+			r.last = p.ends.before(c.Log(), s.Base+int64(s.Start), s.CreatedAt)
 		}
 		if err := p.unpack(ctx, r, c, s); err != nil {
 			// The partition cannot get past this segment, so the log names its position.
 			p.Logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyTenant, p.req.Tenant.String()), slog.String(logging.KeyQueue, p.req.Queue),
-				slog.String(logging.KeyPartition, c.Partition), slog.String(logging.KeyPartitionID, r.message.PartitionID),
+				slog.String(logging.KeyPartition, c.Partition), slog.String(logging.KeyPartitionID, c.Log().String()),
 				slog.Int64(logging.KeyOffset, s.Base+int64(s.Start)), logging.Err(err))
 			// The claim has checked the segment's key, so an envelope that names another one is damaged.
 			if errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrTooLarge) || errors.Is(err, envelope.ErrUnknownKey) {
-				return &DamagedError{wire.PopDamage{Partition: c.Partition, PartitionID: r.message.PartitionID, Offset: s.Base + int64(s.Start)}, err}
+				return &DamagedError{wire.PopDamage{Partition: c.Partition, PartitionID: c.Log().String(), Offset: s.Base + int64(s.Start)}, err}
 			}
 			return fmt.Errorf("%w: %w", ErrFailed, err)
 		}
 	}
 	if len(c.Segments) > 0 {
-		p.ends.remember(c.PartitionID, batchEnd(c), r.last)
+		p.ends.remember(c.Log(), c.Last(), r.last)
 	}
 	if r.hash {
-		p.Registry.Delivered(c.PartitionID, p.req.Query.Group, p.worker, batchEnd(c), r.hashes, p.rememberedFor())
-		r.leased = append(r.leased, settle.LeasedPartition{Partition: c.PartitionID, Group: p.req.Query.Group})
+		r.leased = p.register(r.leased, c, r.hashes)
 	}
 	return nil
+}
+
+// register records a batch for its acks, given the hashes of its messages, and appends its cursors to leased.
+func (p *popState) register(leased []settle.LeasedPartition, c *store.Popped, hashes []byte) []settle.LeasedPartition {
+	for k := range c.Cursors() {
+		p.Registry.Delivered(k.ID, p.req.Query.Group, p.worker, k.Last, hashes[k.Skip*segment.HashSize:][:k.Count*segment.HashSize], p.rememberedFor())
+		leased = append(leased, settle.LeasedPartition{Partition: k.ID, Group: p.req.Query.Group})
+	}
+	return leased
 }
 
 // rememberedFor returns how long the registry keeps the lease.
@@ -224,7 +243,7 @@ type DamagedError struct {
 
 func (e *DamagedError) Error() string {
 	return fmt.Sprintf("partition %q (%s) cannot be read at offset %d: %v; restore the segment, or seek the group past it",
-		e.Partition, e.PartitionID, e.Offset, e.cause)
+		wire.UserName(e.Partition), e.PartitionID, e.Offset, e.cause)
 }
 
 // Unwrap makes it an ErrFailed.
@@ -237,8 +256,8 @@ func (p *popState) keepUndelivered(ctx context.Context, c *store.Popped) {
 	if !p.req.Query.AutoAck {
 		return
 	}
-	first := batchStart(c)
-	undone, err := p.Store.UndoAutoAck(context.WithoutCancel(ctx), c.PartitionID, p.req.Query.Group, p.worker, first, batchEnd(c))
+	first := c.First()
+	undone, err := p.Store.UndoAutoAck(context.WithoutCancel(ctx), c.PartitionID, p.req.Query.Group, p.worker, first, c.Last())
 	if !undone {
 		p.Logger.ErrorContext(ctx, "an autoAck pop skipped the batch of a damaged segment; seek the group back to read it",
 			slog.String(logging.KeyPartitionID, c.PartitionID.String()), slog.String(logging.KeyGroup, p.req.Query.Group),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"time"
 
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
@@ -115,7 +116,9 @@ func (p *Parked) claimAt(ctx context.Context, link *peers.Link) (peers.Reason, e
 
 func (p *popState) forwardedClaim(lease string) *peers.Claim {
 	c := &peers.Claim{Tenant: p.req.Tenant, Queue: p.req.Queue, Query: p.req.Query, Lease: lease, Waited: p.waited}
-	c.Query.AutoAck = false
+	if c.Query.AutoAck {
+		c.Query.AutoAck, c.Query.UnorderedBatch = false, math.MaxInt32 // acknowledge needs each batch in one range
+	}
 	if !p.deadline.IsZero() {
 		c.Wait = max(time.Until(p.deadline), 1)
 	}
@@ -145,7 +148,7 @@ func (p *popState) acknowledge(ctx context.Context, claimed []store.Popped) (ack
 	rows := make([]store.AckRow, len(claimed))
 	for i := range claimed {
 		c := &claimed[i]
-		rows[i] = store.AckRow{PartitionID: c.PartitionID, Group: p.req.Query.Group, Worker: p.worker, End: batchEnd(c), Count: c.Messages()}
+		rows[i] = store.AckRow{PartitionID: c.PartitionID, Group: p.req.Query.Group, Worker: p.worker, End: c.Last(), Count: c.Messages()}
 	}
 	results, err := p.Rounds.Ack(ctx, rows)
 	for i, r := range results {
@@ -215,7 +218,9 @@ func (p *popState) handBack(ctx context.Context, claimed []store.Popped) {
 	}
 	lease := unusedLease{id: p.worker}
 	for i := range claimed {
-		lease.cursors = append(lease.cursors, store.CursorKey{PartitionID: claimed[i].PartitionID, Group: p.req.Query.Group})
+		for k := range claimed[i].Cursors() {
+			lease.cursors = append(lease.cursors, store.CursorKey{PartitionID: k.ID, Group: p.req.Query.Group})
+		}
 	}
 	_, _ = p.unused.Do(context.WithoutCancel(ctx), lease, nil) // returnLeases logs a failure
 }

@@ -25,7 +25,8 @@ type group struct {
 
 	announced   atomic.Bool               // there may be messages that the ring does not know of
 	conflates   atomic.Bool               // see assumePolicy
-	limited     atomic.Bool               // the last claim found a rate limit that may be one of the whole group
+	limited     atomic.Bool               // the last claim found limits that may be those of the whole group or its shares
+	unordered   atomic.Bool               // the last candidates included an unordered log
 	seeding     atomic.Bool               // a rescan of its ring is queued or running
 	confirmedAt atomic.Pointer[time.Time] // when the database last confirmed the ring
 	speed       speed

@@ -159,7 +159,7 @@ func (p *popState) tally(claimed []store.Popped) {
 			n.AckSuccess = n.PopMessages
 		}
 		if p.req.Route == Discover {
-			p.Counters.Add(collector.Lane(claimed[i].PartitionID), &n)
+			p.Counters.Add(collector.Lane(claimed[i].Log()), &n)
 			continue
 		}
 		p.delivered.Add(&n)

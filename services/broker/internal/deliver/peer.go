@@ -117,16 +117,16 @@ func (p *popState) registerForAck(claimed []store.Popped) {
 		hashes = segment.AppendHash(hashes, f.TransactionID)
 		return nil
 	}
-	leased, left := make([]settle.LeasedPartition, len(claimed)), peers.MaxBytes
+	leased, left := make([]settle.LeasedPartition, 0, len(claimed)), peers.MaxBytes
 	for i := range claimed {
 		c := &claimed[i]
-		hashes, leased[i] = hashes[:0], settle.LeasedPartition{Partition: c.PartitionID, Group: p.req.Query.Group}
+		hashes = hashes[:0]
 		for _, s := range c.Segments {
 			if left -= decodedSize(s.Blob); left < 0 || p.Reader.Unpack(s.Blob, s.Start, s.Take, hash) != nil {
 				return // the ack takes another path
 			}
 		}
-		p.Registry.Delivered(c.PartitionID, p.req.Query.Group, p.worker, batchEnd(c), hashes, p.rememberedFor())
+		leased = p.register(leased, c, hashes)
 	}
 	p.Registry.Keep(p.worker, leased, p.rememberedFor())
 }

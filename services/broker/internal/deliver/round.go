@@ -3,12 +3,14 @@ package deliver
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // This file makes the claims of a round for the pops that wait in line.
@@ -24,7 +26,7 @@ const (
 	// smallBatchCandidates is how many partitions a claim may name although its batch needs fewer. Some may turn out to
 	// be leased or empty.
 	smallBatchCandidates = 64
-	// limitedCandidates is how many it names at least under a group's rate limit.
+	// limitedCandidates is how many it names at least under the limits of a group or its shares.
 	limitedCandidates = 16
 )
 
@@ -39,6 +41,9 @@ func (s *Service) TakeClaims(r *round.Runner, pushed []store.PushSegment) []*rou
 	var queues []queueKey
 	pushes := make(map[queueKey][]hotlist.Push, len(pushed))
 	for i := range pushed {
+		if wire.Unordered(pushed[i].Partition) {
+			continue
+		}
 		k := queueKey{pushed[i].Tenant, pushed[i].Queue}
 		if pushes[k] == nil {
 			queues = append(queues, k)
@@ -120,7 +125,8 @@ func (g *group) servePop(p *popState, f *forming, pushes *[]hotlist.Push) bool {
 	if c == nil {
 		return false
 	}
-	if shares && len(c.Partitions()) <= roundCandidates {
+	unordered := slices.ContainsFunc(c.Partitions(), wire.Unordered)
+	if g.unordered.Store(unordered); shares && !unordered && len(c.Partitions()) <= roundCandidates {
 		if claim := p.roundClaim(c); claim != nil {
 			p.dequeue()
 			f.claims, f.candidates = append(f.claims, claim), f.candidates+len(claim.Partitions)

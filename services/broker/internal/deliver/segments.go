@@ -147,7 +147,7 @@ func (p *popState) unpack(ctx context.Context, r *decoding, c *store.Popped, s *
 // cached returns decoded frames that contain a claimed slice, and keeps the following ones for the next pop.
 // It returns nil if the segment is not worth caching, and s then has its blob.
 func (p *popState) cached(ctx context.Context, c *store.Popped, s *store.PoppedSegment) (frames *segment.Decoded, err error) {
-	key := store.KnownSegment{PartitionID: c.PartitionID, Base: s.Base, CreatedAt: s.CreatedAt}
+	key := store.KnownSegment{PartitionID: c.Log(), Base: s.Base, CreatedAt: s.CreatedAt}
 	if s.Blob == nil {
 		if a := p.decoded(key, s); a != nil {
 			next := *a
@@ -215,7 +215,7 @@ func (p *popState) own(name string) (queue, partition, group string) {
 // claim. That happens when a redelivered batch starts before them.
 func (p *popState) fetch(ctx context.Context, c *store.Popped, s *store.PoppedSegment) error {
 	p.segments.drop(position{p.req.Tenant, p.req.Queue, c.Partition, p.req.Query.Group})
-	stored, found, err := p.Store.SegmentAt(ctx, c.PartitionID, s.Base)
+	stored, found, err := p.Store.SegmentAt(ctx, c.Log(), s.Base)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 	"github.com/queenmq/queen/services/internal/store"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // turn is what a group gives one of its pops to do. The pop must use it or drop it.
@@ -137,7 +138,7 @@ func (p *popState) claimAlone(ctx context.Context) error {
 			p.HotList.DropGroup(p.req.Tenant, p.req.Queue, p.req.Query.Group)
 		}
 		if p.group.limited.Store(result.Limit.Shared); result.Limit.Shared {
-			c.Limit(result.Limit.Wait)
+			c.Limit(result.Limit.Wait, result.Limit.Full)
 		}
 		c.Return(p.results(&result))
 		return result, nil
@@ -150,19 +151,33 @@ func (p *popState) results(r *store.PopResult) []hotlist.Result {
 	for i := range r.States {
 		s := &r.States[i]
 		v := hotlist.Result{Partition: s.Partition, Kind: hotlist.Nothing, Until: s.Until, LastOffset: s.LastOffset}
+		for ; len(claimed) > 0 && claimed[0].Partition == s.Partition; claimed = claimed[1:] {
+			v.PartitionID, v.BatchEnd, v.Count = claimed[0].Log(), claimed[0].Last(), v.Count+claimed[0].Messages()
+		}
+		if s.Delayed > 0 {
+			v.Until = time.Now().Add(s.Delayed)
+		}
 		switch {
 		case s.State == store.StateTook:
-			p.took(&v, &claimed[0])
-			claimed = claimed[1:]
+			p.took(&v)
+		case s.State == store.StateShare:
+			v.Kind = hotlist.ShareWaits
+		case s.State == store.StateFull:
+			v.Kind = hotlist.ShareFull
 		case s.State == store.StateHeld:
-			v.Kind, v.Until = hotlist.Held, time.Time{}
-			if s.Delayed > 0 {
-				v.Until = time.Now().Add(s.Delayed)
+			if v.Kind = hotlist.Held; s.Delayed == 0 {
+				v.Until = time.Time{}
 			}
-		case s.State == store.StateLeased && s.Locked:
+		case s.Locked && v.Count > 0:
+			v.Kind = hotlist.More
+		case s.Locked && r.Limit.Full:
+			continue // it keeps its place
+		case s.Locked:
 			v.Kind = hotlist.Locked
+		case s.Delayed > 0 && wire.Unordered(s.Partition):
+			v.Kind = hotlist.Assigned
 		case s.Delayed > 0:
-			v.Kind, v.Until = hotlist.Delayed, time.Now().Add(s.Delayed)
+			v.Kind = hotlist.Delayed
 		case s.State == store.StateLeased:
 			v.Kind = hotlist.Leased
 		}
@@ -171,8 +186,8 @@ func (p *popState) results(r *store.PopResult) []hotlist.Result {
 	return vs
 }
 
-// took fills in the result for a partition that delivered messages.
-func (p *popState) took(v *hotlist.Result, c *store.Popped) {
+// took fills in the result for a partition that is leased or acknowledged up to its delivered messages.
+func (p *popState) took(v *hotlist.Result) {
 	v.Kind, v.Lease = hotlist.Took, hotlist.TagOf(p.worker)
 	if p.req.Query.AutoAck {
 		v.Kind = hotlist.TookAutoAck
@@ -180,13 +195,4 @@ func (p *popState) took(v *hotlist.Result, c *store.Popped) {
 	if s := p.req.Query.LeaseSeconds; s > 0 {
 		v.Until = time.Now().Add(time.Duration(s) * time.Second)
 	}
-	v.PartitionID, v.BatchEnd, v.Count = c.PartitionID, batchEnd(c), c.Messages()
-}
-
-// batchStart and batchEnd return the first and the last claimed offset of a partition.
-func batchStart(c *store.Popped) int64 { return c.Segments[0].Base + int64(c.Segments[0].Start) }
-
-func batchEnd(c *store.Popped) int64 {
-	last := &c.Segments[len(c.Segments)-1]
-	return last.Base + int64(last.Start+last.Take) - 1
 }

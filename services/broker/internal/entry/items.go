@@ -170,6 +170,9 @@ func readPop(q *wire.PopQuery, defaults wire.PopDefaults) (wire.PopQuery, error)
 			values.Set(name, fmt.Sprint(value))
 		}
 	}
+	if q.UnorderedBatch > 0 {
+		values.Set("unorderedBatch", strconv.Itoa(q.UnorderedBatch))
+	}
 	if q.Conflation != wire.ConflationAbsent {
 		values.Set("conflation", strconv.FormatBool(q.Conflation == wire.ConflationOn))
 	}

@@ -40,6 +40,7 @@ var (
 	Ack           = &Operation{Name: "ack", Roles: Consumers, early: true} // fails each item
 	Extend        = &Operation{Name: "extend lease", Roles: Consumers}
 	CheckLeases   = &Operation{Name: "check leases", Roles: Consumers}
+	Shorten       = &Operation{Name: "shorten leases", Roles: Consumers}
 	Isolate       = &Operation{Name: "isolate lease", Roles: Consumers}
 	Transact      = &Operation{Name: "transaction", Roles: Consumers, class: limits.PushRequest} // also a stream cycle
 	PushEphemeral = &Operation{Name: "ephemeral push", Roles: Producers, class: limits.PushRequest}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // State is the outcome of a checkout.
@@ -20,7 +22,7 @@ const (
 	Unknown State = iota
 	// Cold means that the ring is empty but may be incomplete. The caller calls Reseed first.
 	Cold
-	// Empty means that no partition is ready, or that the group's rate limit allows no claim.
+	// Empty means that no partition is ready, or that the group's limits allow no claim.
 	Empty
 	// Served means that the checkout holds candidates.
 	Served
@@ -50,6 +52,14 @@ const (
 	// Held means that the partition waits, is paused, halted or at a rate limit until Result.Until, which is zero
 	// if the hold has no end.
 	Held
+	// ShareWaits is like Held for all partitions of its share, which has used its rate.
+	ShareWaits
+	// ShareFull is like ShareWaits, but the end of any lease in the share ends the hold too.
+	ShareFull
+	// More means that an unordered log has delivered, and has further messages for the next claim.
+	More
+	// Assigned means that an unordered log has nothing to claim until Result.Until or the next write.
+	Assigned
 )
 
 // Result is the result of a claim for one candidate.
@@ -57,7 +67,7 @@ type Result struct {
 	Partition   string
 	PartitionID uuid.UUID // uuid.Nil if unknown
 	Kind        Kind
-	Until       time.Time // set for Took, Leased, Delayed and Held
+	Until       time.Time // not set for TookAutoAck, Nothing, Locked and More
 	Lease       LeaseTag  // set for Took
 	// BatchEnd is the last offset served, and LastOffset is the partition's last offset. Took and
 	// TookAutoAck must set both, because they determine whether messages remain.
@@ -74,8 +84,8 @@ type Checkout struct {
 	taken   []taken // nil after Return or Abandon
 	pending int     // messages that the candidates are known to have
 	skip    bool
-	limited bool // see Limit
-	wait    time.Duration
+	at      int64 // when it was made
+	limit   *claimLimit
 }
 
 // taken records the state of a slot at the time it was checked out.
@@ -113,7 +123,7 @@ func (l *List) Checkout(tenant uuid.UUID, queue, group string, k, batch int, pus
 	}
 	now := l.now()
 	cold := r.use(now)
-	c := &Checkout{ring: r}
+	c := &Checkout{ring: r, at: now}
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
 	if r.dropped.Load() {
@@ -206,7 +216,11 @@ func (c *Checkout) add(i int32, now int64, o *deferral) {
 		t.first, seen.first = seen.first, 0
 	}
 	c.taken, c.names, c.ids = append(c.taken, t), append(c.names, table.name(i)), append(c.ids, table.id(i))
-	c.pending += int(min(t.pending, 1<<30))
+	if wire.Unordered(table.name(i)) {
+		c.pending++ // the claim divides its batch among such candidates, so that one does not take every handler
+	} else {
+		c.pending += int(min(t.pending, 1<<30))
+	}
 }
 
 // Partitions returns the names of the candidates, in the order in which to try them.
@@ -234,7 +248,7 @@ func (c *Checkout) Return(results []Result) {
 	}
 	c.matchResults(results)
 	c.recordIDs(results)
-	if !slices.ContainsFunc(results, func(v Result) bool { return v.Kind <= TookAutoAck }) {
+	if !slices.ContainsFunc(results, func(v Result) bool { return v.Kind <= TookAutoAck || v.Count > 0 }) {
 		c.ring.emptyAt.Store(c.ring.queue.list.now())
 		c.ring.queue.list.metrics.emptyClaims.Add(context.Background(), 1)
 	}
@@ -287,10 +301,10 @@ func (c *Checkout) recordIDs(results []Result) {
 func (c *Checkout) checkIn(results []Result, abandoned bool) {
 	r, s := c.ring, &c.ring.set
 	l := r.queue.list
-	vc := resultContext{now: l.now(), o: r.queue.options(), skipped: c.skip}
+	vc := resultContext{now: l.now(), o: r.queue.options(), skipped: c.skip, began: c.at}
 	s.mu.Lock()
 	if !abandoned {
-		s.setLimit(c.limited, c.wait, vc.now)
+		s.setLimit(c.limit, c.at, vc.now)
 	}
 	for n := range c.taken {
 		t := &c.taken[n]
@@ -319,6 +333,7 @@ func (c *Checkout) checkIn(results []Result, abandoned bool) {
 // resultContext holds the conditions under which a result is applied.
 type resultContext struct {
 	now     int64
+	began   int64 // the time of the checkout
 	o       *deferral
 	skipped bool          // the ring had applied the window
 	until   time.Duration // time left until Result.Until
@@ -336,7 +351,17 @@ func (s *slotSet) undoCheckOut(i int32, t *taken, o *deferral) {
 
 // apply moves a checked-out slot to the state that its result calls for.
 func (s *slotSet) apply(i int32, t *taken, v *Result, vc resultContext) {
+	if v.Count > 0 { // what was known before the claim is used up
+		t.pending, t.first = 0, 0
+	}
 	switch v.Kind {
+	case More:
+		s.slots.at(i).flags &^= promoted
+		s.append(i, vc.now)
+	case Assigned:
+		s.assigned(i, vc)
+	case ShareWaits, ShareFull:
+		s.holdShare(i, t, v, vc)
 	case Took, TookAutoAck:
 		s.took(i, v, vc)
 	case Nothing:
@@ -398,6 +423,20 @@ func (s *slotSet) took(i int32, v *Result, vc resultContext) {
 		s.place(i, vc.now, vc.o)
 	default:
 		s.clear(i)
+	}
+}
+
+// assigned checks in an unordered log whose messages are all leased, waiting or hidden.
+func (s *slotSet) assigned(i int32, vc resultContext) {
+	x := s.slots.at(i)
+	freed := x.is(promoted) // with fresh, messages were handed back
+	x.flags &^= emptied | windowDone | promoted
+	s.park(i, vc.now+int64(within(vc.until, tickMin, s.ring.queue.list.cfg.Reseed)), untilSignal)
+	switch {
+	case x.is(fresh) && freed:
+		s.append(i, vc.now)
+	case x.is(fresh):
+		s.advance(i, vc.now, vc.o)
 	}
 }
 

@@ -54,6 +54,8 @@
 //	Delayed      wheel, until the message is visible, but for at most 30 s
 //	Held         wheel, until the hold ends
 //	Locked       wheel, for 20 to 30 ms
+//	More         ready, at the tail of the list
+//	Assigned     wheel, until a range is due or a signal arrives
 //	no result    ready, at the head of the list
 //	abandoned    ready, at the tail of the list
 //
@@ -88,11 +90,21 @@
 // the last checkout began, so it saves up nothing. A share is forgotten when all its slots are idle, which bounds their memory
 // by that of the partitions with messages. It is kept while they are leased, so the weight of a single partition counts too.
 //
-// # Rate limits
+// # Unordered logs
+//
+// The unordered log of a partition has a slot of its own, under its stored name. Its leases do not park it, so the claim
+// reports what it has left: More or Assigned. An ack that leaves a message waiting makes the slot ready, and the next claim
+// finds out when that is due.
+//
+// # Limits
 //
 // A partition that has used its own limit is held. The limit of a whole group belongs to its ring, which learns of it from
 // a claim. That ring has one checkout at a time, and none until the limit allows a message, when a timer wakes the group. Its
 // partitions stay ready meanwhile, and so keep their order. Handed-back messages, a repair and the watch query can end the wait early.
+// Under maxRunning the end of any lease does, and the wait lasts at most a second.
+//
+// A share at its limit is held like a partition if there is no fairnessSeparator. Otherwise it leaves the turns with all its
+// partitions, until a timer or the end of one of its leases. Claims thus cost the same however many shares are at their limits.
 //
 // # Other brokers
 //

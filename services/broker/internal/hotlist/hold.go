@@ -4,11 +4,17 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Hold parks a partition in the ring of one group, because an ack left it waiting for wait, or halted
 // if wait is negative.
 func (l *List) Hold(tenant uuid.UUID, queue, partition, group string, wait time.Duration) {
+	if wire.Unordered(partition) { // only one message is held, and the ack may have handed others back
+		l.MarkGroup(tenant, queue, partition, group)
+		return
+	}
 	if wait < 0 {
 		wait = HoldMax
 	}

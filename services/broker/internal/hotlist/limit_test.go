@@ -28,7 +28,7 @@ func TestALimitedRingHasOneCheckoutAndWaitsForItsLimit(t *testing.T) {
 				return c
 			}
 			first := checkout()
-			first.Limit(10 * time.Second)
+			first.Limit(10 * time.Second, false)
 			first.Return(nil)
 			require.Nil(t, checkout())
 			require.Equal(t, Empty, b.Peek(tenant, "q", "g"))

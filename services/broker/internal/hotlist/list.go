@@ -157,7 +157,7 @@ func (l *List) Drained(partition uuid.UUID, group string) (drained bool) {
 	return drained
 }
 
-// Ready returns how many partitions of a group are ready, or 0 while it waits for its rate limit.
+// Ready returns how many partitions of a group are ready, or 0 while it waits for its limits.
 func (l *List) Ready(tenant uuid.UUID, queue, group string) int {
 	r := l.ring(tenant, queue, group)
 	if r == nil {
@@ -175,8 +175,7 @@ func (l *List) Unclaimed(tenant uuid.UUID, queue, group string) int {
 	if r == nil {
 		return 0
 	}
-	n := r.counts()
-	return n[ready] + n[inflight]
+	return int(r.ready.Load()) + r.counts()[inflight]
 }
 
 // Unsettled reports whether partitions of a group may become ready shortly without a write. That is the case while
@@ -189,8 +188,7 @@ func (l *List) Unsettled(tenant uuid.UUID, queue, group string) bool {
 	if _, waits := r.limitState(); waits {
 		return false
 	}
-	n := r.counts()
-	return n[ready]+n[inflight] > 0 || l.now() <= r.locked.Load() || r.rescan.awaitsRepair()
+	return r.ready.Load() > 0 || r.counts()[inflight] > 0 || l.now() <= r.locked.Load() || r.rescan.awaitsRepair()
 }
 
 // Announced returns a running total of the messages announced to a group, including those that were
@@ -205,7 +203,7 @@ func (l *List) Announced(tenant uuid.UUID, queue, group string) (n int64, ok boo
 }
 
 // Oldest returns how long the oldest ready partition has been waiting, and how many are ready. Rings without recent
-// pops or with a rate limit are excluded, because their backlog does not show how well consumers are being served.
+// pops or with a limit are excluded, because their backlog does not show how well consumers are being served.
 func (l *List) Oldest() (oldestReady time.Duration, ready int) {
 	now := l.now()
 	for _, r := range l.rings() {

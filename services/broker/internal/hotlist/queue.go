@@ -122,6 +122,7 @@ func (q *queue) requestRepair(group string) {
 	q.used.Store(true)
 	if r := q.find(group); r != nil {
 		r.setPause(0)
+		r.releaseShares()
 		r.rescan.requestRepair()
 		wakeup.Send(q.list.rescanKick)
 	}

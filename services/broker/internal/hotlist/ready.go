@@ -48,10 +48,7 @@ func (s *slotSet) link(i, prev, next int32, since int64) {
 	} else {
 		s.slots.at(next).prev = i
 	}
-	s.ring.ready.Add(1)
-	if s.shares != nil && prev == none && next == none {
-		s.shares.enqueue(s.shares.of(i))
-	}
+	s.countReady(i, 1)
 }
 
 func (s *slotSet) unlink(i int32) {
@@ -66,8 +63,18 @@ func (s *slotSet) unlink(i int32) {
 	} else {
 		s.slots.at(x.next).prev = x.prev
 	}
-	s.ring.ready.Add(-1)
-	if s.shares != nil && list.head == none {
-		s.shares.dequeue(s.shares.of(i))
+	s.countReady(i, -1)
+}
+
+// countReady records that a slot has entered or left its ready list. The slots of a held share do not count as ready.
+func (s *slotSet) countReady(i, n int32) {
+	if s.shares == nil {
+		s.ring.ready.Add(int64(n))
+		return
+	}
+	sh := s.shares.of(i)
+	if sh.ready += n; sh.hold == nil {
+		s.ring.ready.Add(int64(n))
+		s.shares.update(sh)
 	}
 }

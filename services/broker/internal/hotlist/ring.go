@@ -76,15 +76,15 @@ func (r *ring) mark(partition int32, m signal) bool {
 	return was != ready && s.slots.at(i).state == ready
 }
 
-// promote calls slotSet.promote under its lock, and reports whether the partition became
-// ready.
+// promote calls slotSet.promote under its lock, and reports whether a partition became ready. The caller holds queue.mu.
 func (r *ring) promote(partition int32, now int64, o *deferral, lease LeaseTag) bool {
-	s, i := &r.set, partition
+	s := &r.set
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	was := s.slot(i).state
-	s.promote(i, now, o, lease)
-	return was != ready && s.slots.at(i).state == ready
+	before := r.ready.Load()
+	s.freeOtherLog(partition, now)
+	s.promote(partition, now, o, lease)
+	return r.ready.Load() > before
 }
 
 // active reports whether the ring has had a checkout recently.

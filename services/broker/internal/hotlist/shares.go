@@ -18,7 +18,11 @@ type share struct {
 	turn  float64 // the virtual time at which it is served next
 	order uint64  // when it last became ready or was served, which decides between equal turns
 	slots int32   // those that are not idle
+	ready int32   // those in its list
 	index int32   // its position in the heap, or none
+
+	hold    *shareHold // nil unless it is at one of its limits
+	freedAt int64      // when one of its leases last ended
 }
 
 // member is what the shares know of one slot.
@@ -79,14 +83,17 @@ func (f *shares) part(i int32) {
 	}
 }
 
-// enqueue adds a share that has got a ready slot. It has saved up no turns in the meantime.
-func (f *shares) enqueue(s *share) {
-	f.order++
-	s.turn, s.order = max(s.turn, f.now), f.order
-	stdheap.Push(&f.waiting, s)
+// update keeps a share in the heap while it can be served. It saves up no turns in between.
+func (f *shares) update(s *share) {
+	switch servable := s.ready > 0 && s.hold == nil; {
+	case servable && s.index == none:
+		f.order++
+		s.turn, s.order = max(s.turn, f.now), f.order
+		stdheap.Push(&f.waiting, s)
+	case !servable && s.index != none:
+		stdheap.Remove(&f.waiting, int(s.index))
+	}
 }
-
-func (f *shares) dequeue(s *share) { stdheap.Remove(&f.waiting, int(s.index)) }
 
 // serve counts a candidate as one message, because only the claim knows how many there are. Only the first of a
 // checkout sets the time, because the claim may not reach the others.
@@ -183,6 +190,7 @@ func (s *slotSet) activate(i int32) {
 // setFairness divides the slots into shares anew. The ready ones keep their order within each share. The caller also holds
 // queue.mu.
 func (s *slotSet) setFairness(f queues.Fairness) {
+	s.releaseShares()
 	var waiting []int32
 	for i := s.first(); i != none; i = s.first() {
 		s.leave(i)

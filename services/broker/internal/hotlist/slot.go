@@ -33,6 +33,8 @@ const (
 	deferred
 	// promoted means that a lease ended while the slot was checked out.
 	promoted
+	// untilSignal means that the slot is parked although new messages could be claimed, as in an unordered log.
+	untilSignal
 
 	// held means that the slot is parked because of a retry delay, a halt or a pause. It shares two
 	// bits, which keeps a slot small. As with a lease, Promote unparks it.
@@ -96,7 +98,7 @@ func (s *slotSet) leave(i int32) {
 	if x.isHeld() {
 		s.ring.held.Add(-1)
 	}
-	x.flags &^= leased | deferred
+	x.flags &^= leased | deferred | untilSignal
 }
 
 func (s *slotSet) enter(x *slot, to state, at int64) {
@@ -104,7 +106,7 @@ func (s *slotSet) enter(x *slot, to state, at int64) {
 	s.count[to]++
 }
 
-// park puts a slot on the wheel. why is leased, deferred, held or 0.
+// park puts a slot on the wheel. why is leased, deferred, held, untilSignal or 0.
 func (s *slotSet) park(i int32, due int64, why flags) {
 	x := s.slots.at(i)
 	s.leave(i)
@@ -176,6 +178,7 @@ func (s *slotSet) mark(i int32, m signal) {
 	}
 	if m.kind == moved || m.kind == acked {
 		s.shortenLimit(0, m.now) // allowance may have been given back
+		s.leaseEnded(i, m.now)
 	}
 	switch {
 	case m.kind == acked && x.state != inflight:
@@ -189,6 +192,8 @@ func (s *slotSet) mark(i int32, m signal) {
 		s.append(i, m.now)
 	case x.state == idle:
 		s.place(i, m.now, m.o)
+	case x.is(untilSignal):
+		s.advance(i, m.now, m.o)
 	case x.state == wheel && m.o.windowed() && before < s.ring.batch && x.pending >= s.ring.batch:
 		s.append(i, m.now)
 	}
@@ -226,6 +231,15 @@ func (s *slotSet) place(i int32, now int64, o *deferral) {
 	s.park(i, due, deferred)
 }
 
+// advance is like place for a slot that is parked until a signal, and never makes it due later.
+func (s *slotSet) advance(i int32, now int64, o *deferral) {
+	x := s.slots.at(i)
+	due := x.at
+	if s.place(i, now, o); x.state == wheel {
+		s.park(i, min(due, x.at), untilSignal)
+	}
+}
+
 // released reports whether the window of a slot has ended, so that SQL can skip it.
 func (s *slotSet) released(i int32, now int64, o *deferral) bool {
 	if !o.windowed() || !o.trusted(now) {
@@ -238,6 +252,7 @@ func (s *slotSet) released(i int32, now int64, o *deferral) bool {
 // promote handles the end of a lease whose whole batch was settled.
 func (s *slotSet) promote(i int32, now int64, o *deferral, lease LeaseTag) {
 	x := s.slot(i)
+	s.leaseEnded(i, now)
 	switch {
 	case x.state == inflight:
 		x.flags |= promoted

@@ -25,6 +25,7 @@ func (a *API) addMessageRoutes() {
 	a.Handle(http.MethodPost, AckPath+"/batch", entry.Ack, a.ackBatch).Finding(Named)
 	a.Handle(http.MethodPost, "/api/v1/lease/:leaseId/extend", entry.Extend, a.extend).Finding(Named)
 	a.Handle(http.MethodPost, "/api/v1/leases/check", entry.CheckLeases, a.checkLeases).Finding(Named)
+	a.Handle(http.MethodPost, "/api/v1/leases/shorten", entry.Shorten, a.shortenLeases).Finding(Named)
 	a.Handle(http.MethodPost, "/api/v1/leases/isolate", entry.Isolate, a.isolateLease).Finding(Named)
 }
 
@@ -140,6 +141,23 @@ func (a *API) checkLeases(c *Exchange) error {
 		leases[i] = cursorLease(l)
 	}
 	states, err := a.Messages.CheckLeases(c.Ctx(), c.Call, leases)
+	if err != nil {
+		return err
+	}
+	return c.RespondValue(http.StatusOK, map[string][]string{"states": states})
+}
+
+// shortenLeases handles POST /api/v1/leases/shorten.
+func (a *API) shortenLeases(c *Exchange) error {
+	sent, err := Parse(c, wire.ReadShortenedLeases)
+	if err != nil {
+		return err
+	}
+	leases, offsets := make([]store.CursorLease, len(sent)), make([]int64, len(sent))
+	for i, l := range sent {
+		leases[i], offsets[i] = cursorLease(l.Lease), l.Offset
+	}
+	states, err := a.Messages.Shorten(c.Ctx(), c.Call, leases, offsets)
 	if err != nil {
 		return err
 	}

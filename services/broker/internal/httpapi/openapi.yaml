@@ -158,6 +158,7 @@ paths:
         - {$ref: '#/components/parameters/subscriptionFrom'}
         - {$ref: '#/components/parameters/conflation'}
         - {$ref: '#/components/parameters/concurrent'}
+        - {$ref: '#/components/parameters/unorderedBatch'}
         - {$ref: '#/components/parameters/workerName'}
         - {$ref: '#/components/parameters/autopilot'}
       responses:
@@ -201,6 +202,7 @@ paths:
         - {$ref: '#/components/parameters/subscriptionFrom'}
         - {$ref: '#/components/parameters/conflation'}
         - {$ref: '#/components/parameters/concurrent'}
+        - {$ref: '#/components/parameters/unorderedBatch'}
         - {$ref: '#/components/parameters/workerName'}
         - {$ref: '#/components/parameters/autopilot'}
       responses:
@@ -242,6 +244,7 @@ paths:
         - {$ref: '#/components/parameters/subscriptionMode'}
         - {$ref: '#/components/parameters/subscriptionFrom'}
         - {$ref: '#/components/parameters/concurrent'}
+        - {$ref: '#/components/parameters/unorderedBatch'}
         - {$ref: '#/components/parameters/workerName'}
       responses:
         "200": {$ref: '#/components/responses/Popped'}
@@ -396,7 +399,8 @@ paths:
       operationId: checkLeases
       summary: Ask whether the work on leased partitions should go on
       description: |
-        A consumer of long batches learns from this of a pause, a seek, a skip or a purge. It changes nothing.
+        A consumer of long batches learns from this of a pause, a seek, a skip or a purge. It changes no lease. After `queen.ack`,
+        a check lets other consumers use a place of `maxRunning` at once.
 
         With `held`, go on. With `paused`, acknowledge what is done and hand the next message back with the status `retry`. With `ended`,
         drop the partition's remaining messages.
@@ -421,6 +425,55 @@ paths:
                 required: [states]
                 properties:
                   states: {type: array, items: {$ref: '#/components/schemas/LeaseState'}}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/leases/shorten:
+    post:
+      operationId: shortenLeases
+      summary: Hand back the unordered messages behind one that takes long
+      description: |
+        Each lease ends after the message at `offset`, which stays leased. The later messages with its `partitionId` go to other
+        consumers at once, and do not count as delivered. A lease of ordered messages gets 400.
+
+        With `locked`, a transaction with `queen.ack` holds the messages; try again later. With `ended`, drop them all.
+      tags: [messages]
+      x-queen-access: read-write
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [leases]
+              properties:
+                leases:
+                  type: array
+                  maxItems: 1000
+                  items:
+                    allOf:
+                      - {$ref: '#/components/schemas/PartitionLease'}
+                      - type: object
+                        required: [offset]
+                        properties:
+                          offset: {type: integer, format: int64, minimum: 0}
+      responses:
+        "200":
+          description: The states, in the order of the request.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [states]
+                properties:
+                  states: {type: array, items: {type: string, enum: [shortened, locked, ended]}}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -1069,6 +1122,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/queueInPath'}
         - {$ref: '#/components/parameters/partitionInPath'}
+        - {$ref: '#/components/parameters/ordered'}
       responses:
         "200":
           description: The partition.
@@ -1380,6 +1434,7 @@ paths:
           in: query
           description: Maximum number of partitions in the response.
           schema: {type: integer, minimum: 1, maximum: 10000, default: 10000}
+        - {name: ordered, in: query, description: False if the row that `after` names has `ordered` false., schema: {type: boolean, default: true}}
       responses:
         "200":
           description: The cursors by queue.
@@ -1662,7 +1717,7 @@ paths:
   /api/v1/consumer-groups/{group}/queues/{queue}/limits:
     get:
       operationId: getLimits
-      summary: Read the rate limits of a group
+      summary: Read the limits of a group
       tags: [consumer groups]
       x-queen-access: read-only
       parameters:
@@ -1687,10 +1742,10 @@ paths:
         "503": {$ref: '#/components/responses/Unavailable'}
     put:
       operationId: setLimits
-      summary: Replace the rate limits of a group
+      summary: Replace the limits of a group
       description: |
         In any interval of t seconds, at most `burst + rate × t` messages are delivered, over all brokers and with redeliveries.
-        At least one rate is required, and a burst needs its rate. The group need not exist yet. `__sqs__` is rejected.
+        At least one limit is required, and a burst needs its rate. The queue and the group need not exist yet. `__sqs__` is rejected.
 
         A change applies at once, and the same limits again give no new burst. Deleting the group deletes them. After the database's clock
         is set back, a limit may let one message through early.
@@ -1704,7 +1759,7 @@ paths:
         content:
           application/json:
             schema: {$ref: '#/components/schemas/Limits'}
-            example: {ratePerSecond: 100, partitionRatePerSecond: 5}
+            example: {maxRunning: 20, shareMaxRunning: 3, shareRatePerSecond: 5, shareBurst: 1}
       responses:
         "200":
           description: The new limits.
@@ -1714,11 +1769,6 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
-        "404":
-          description: There is no such queue.
-          content:
-            application/json:
-              schema: {$ref: '#/components/schemas/Unsuccessful'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
@@ -1727,7 +1777,7 @@ paths:
         "503": {$ref: '#/components/responses/Unavailable'}
     delete:
       operationId: deleteLimits
-      summary: Remove the rate limits of a group
+      summary: Remove the limits of a group
       tags: [consumer groups]
       x-queen-access: read-write
       parameters:
@@ -1782,6 +1832,7 @@ paths:
               type: object
               properties:
                 partition: {type: [string, "null"], minLength: 1, description: At most 1024 bytes.}
+                ordered: {$ref: '#/components/schemas/OffsetOrdered'}
                 partitionId:
                   type: [string, "null"]
                   format: uuid
@@ -2482,6 +2533,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/requiredQueue'}
         - {$ref: '#/components/parameters/requiredPartition'}
+        - {$ref: '#/components/parameters/ordered'}
         - name: start
           in: query
           description: The highest offset to list. The default is the newest message.
@@ -2520,6 +2572,7 @@ paths:
           schema: {type: integer, format: int64, minimum: 0}
         - {$ref: '#/components/parameters/requiredQueue'}
         - {$ref: '#/components/parameters/requiredPartition'}
+        - {$ref: '#/components/parameters/ordered'}
       responses:
         "200":
           description: The message.
@@ -5021,6 +5074,18 @@ components:
         The consumer's process handles other messages at the same time. An expiry of this lease then counts
         towards `maxDeliveries` only after `POST /api/v1/leases/isolate`.
       schema: {type: boolean, default: false}
+    unorderedBatch:
+      name: unorderedBatch
+      in: query
+      description: |
+        The most unordered messages that share a `partitionId`. Each such range counts against `partitions`, and is acknowledged like the
+        batch of a partition. The default is 1 with `concurrent=true`. Otherwise the messages are spread over as many ranges as `partitions` allows.
+      schema: {type: integer, minimum: 1}
+    ordered:
+      name: ordered
+      in: query
+      description: False selects the unordered messages of the partition, which have offsets of their own. It is not needed if there are no others.
+      schema: {type: boolean, default: true}
     workerName:
       name: Queen-Worker
       in: header
@@ -5514,6 +5579,7 @@ components:
             properties:
               queue: {type: string, minLength: 1, maxLength: 255}
               partition: {type: [string, number, "null"], description: The default is `Default`.}
+              ordered: {$ref: '#/components/schemas/Ordered'}
               payload: {description: Any JSON value. Either this or `data` is required.}
               data: {description: An alias of `payload`.}
               transactionId: {type: [string, number, "null"], description: The default is the message id.}
@@ -5550,6 +5616,7 @@ components:
             properties:
               queue: {type: string}
               partition: {type: string}
+              ordered: {$ref: '#/components/schemas/Unordered'}
               status: {enum: [queued, duplicate], description: '`duplicate` if no item was new.'}
               baseOffset: {type: integer}
               createdAt: {type: string, format: date-time}
@@ -5798,6 +5865,7 @@ components:
       properties:
         queue: {type: string, minLength: 1, maxLength: 255}
         partition: {type: [string, "null"], description: At most 1024 bytes. The default is `Default`.}
+        ordered: {$ref: '#/components/schemas/Ordered'}
         transactionId:
           type: [string, "null"]
           description: A second message with this id within the queue's dedup window is a duplicate. Generated if omitted.
@@ -5850,7 +5918,7 @@ components:
         partitionsClaimed: {type: integer, minimum: 1}
         conflation: {const: true, description: The group conflates on every queue of the pop.}
         conflationConflict: {const: true, description: 'The `conflation` parameter contradicts the stored policy, which was applied.'}
-        rateLimited: {const: true, description: The messages count against a rate limit. Begin them at once or hand them back.}
+        rateLimited: {const: true, description: The messages count against a limit. Begin them at once or hand them back.}
         autopilot:
           type: object
           description: The limits of this pop. Present if the broker chose at least one of them.
@@ -5869,6 +5937,7 @@ components:
             properties:
               code: {const: segment_corrupt}
               partition: {type: string}
+              ordered: {$ref: '#/components/schemas/Unordered'}
               partitionId: {type: string, format: uuid}
               offset: {type: integer, minimum: 0}
     EmptyPopResult:
@@ -5899,8 +5968,9 @@ components:
         headers: {$ref: '#/components/schemas/Headers'}
         producerSub: {type: [string, "null"], description: Subject of the sender's token.}
         createdAt: {type: string, format: date-time, description: "When it was stored, raised where needed so that a partition's batch sorts by `createdAt` and `id` in offset order."}
-        partitionId: {type: string, format: uuid, description: Acknowledge with this.}
+        partitionId: {type: string, format: uuid, description: Acknowledge with this. Unordered messages of one partition may have different ones.}
         partition: {type: string}
+        ordered: {$ref: '#/components/schemas/Unordered'}
         leaseId: {type: string}
         consumerGroup: {type: string}
         deliveryAttempt: {type: integer, minimum: 1, description: "How often a batch has been delivered from the same first message. One that a pop with `concurrent` got and handed back whole, without an error, does not count."}
@@ -5910,6 +5980,15 @@ components:
           description: One more than this message's used retries and the expired leases that count against it. If absent, it is 1.
         suspect: {const: true, description: "A lease on the message has expired in a queue with `maxDeliveries`. Handle nothing else meanwhile."}
         queue: {type: string, description: Only in a pop by labels.}
+    Ordered:
+      type: [boolean, "null"]
+      description: |
+        The default is true. With false, the message neither waits for another one nor holds one up. Its partition still counts for shares,
+        pauses, purges and waits. Ordered and unordered messages are deduplicated separately.
+    Unordered: {const: false, description: 'Present for messages that were sent with `ordered: false`.'}
+    OffsetOrdered:
+      type: [boolean, "null"]
+      description: False if the offset is that of an unordered message. It is not needed if the partition has no others.
     PartitionLease:
       type: object
       description: A lease on one of its partitions. A popped message is valid as it is.
@@ -6049,6 +6128,7 @@ components:
       properties:
         queue: {type: string, minLength: 1, maxLength: 255}
         partition: {type: [string, "null"], description: The default is `Default`.}
+        ordered: {$ref: '#/components/schemas/Ordered'}
         transactionId: {type: [string, "null"]}
         traceId: {type: [string, "null"], format: uuid, description: Delivered with the message.}
         payload: {$ref: '#/components/schemas/AnyJSON'}
@@ -6374,6 +6454,7 @@ components:
         stats: {$ref: '#/components/schemas/MessageFigures'}
         oldestMessage: {type: [string, "null"], format: date-time, description: The oldest that is pending.}
         newestMessage: {type: [string, "null"], format: date-time}
+        ordered: {$ref: '#/components/schemas/Unordered'}
     PartitionSummary:
       type: object
       required: [id, name, queue, createdAt, lastWriteAt, firstOffset, lastOffset, messages, pending, lagSeconds, deadLetters, haltedGroups, waitingGroups, pausedGroups]
@@ -6385,6 +6466,7 @@ components:
         lastWriteAt: {type: string, format: date-time, description: Accurate to a second.}
         firstOffset: {type: integer, minimum: 0, description: The first retained message. It is above `lastOffset` if there is none.}
         lastOffset: {type: integer, minimum: -1, description: The last message written; -1 before the first.}
+        ordered: {$ref: '#/components/schemas/Unordered'}
         messages: {type: integer, minimum: 0, description: Retained messages.}
         pending: {type: integer, minimum: 0, description: Messages that the slowest cursor has not passed.}
         lagSeconds: {type: integer, minimum: 0, description: Age of the oldest of them; 0 without one.}
@@ -6473,7 +6555,7 @@ components:
         partitionsWithWork:
           type: integer
           minimum: 0
-          description: Only with `group`. Partitions with pending messages, leased or not, that are not held. This many consumers can be busy at once.
+          description: Only with `group`. Partitions with pending messages, leased or not, that are not held, with each such unordered message as one. This many consumers can be busy at once.
         partitionsHeld: {type: integer, minimum: 0, description: 'Only with `group`. Partitions with pending messages that are paused, halted or waiting.'}
         conflation: {type: boolean, description: Whether `group` conflates.}
         effectivePending: {type: integer, minimum: 0, description: '`partitionsPending` if the group conflates, else `pending`.'}
@@ -6485,6 +6567,7 @@ components:
             required: [partition, pending, processing, ready]
             properties:
               partition: {type: string}
+              ordered: {$ref: '#/components/schemas/Unordered'}
               pending: {type: integer, minimum: 0}
               processing: {type: integer, minimum: 0}
               ready: {type: integer, minimum: 0}
@@ -6560,6 +6643,7 @@ components:
             properties:
               queue: {type: string, minLength: 1, maxLength: 255}
               partition: {type: [string, "null"], description: The default is `Default`.}
+              ordered: {$ref: '#/components/schemas/OffsetOrdered'}
               offset: {type: integer, format: int64, minimum: 0, description: The first offset to read.}
               partitionId: {type: [string, "null"], format: uuid, description: 'The partition that the offset belongs to: the `partitionId` of an earlier result, or the `id` from `/api/v1/partitions/changed`. Store it with the offset.'}
               maxBytes:
@@ -6579,6 +6663,7 @@ components:
       properties:
         queue: {type: string}
         partition: {type: string}
+        ordered: {$ref: '#/components/schemas/Unordered'}
         records: {type: array, items: {$ref: '#/components/schemas/FetchedRecord'}, description: 'In order from the requested offset, without the replays for one group. Empty with an error.'}
         highWatermark: {type: integer, format: int64, minimum: 0, description: 'The next offset to be written, or the first of the replays for one group that end the partition. Absent for an unknown queue.'}
         logStartOffset: {type: integer, format: int64, minimum: 0, description: The lowest offset that can be read. Absent for an unknown queue.}
@@ -6649,6 +6734,7 @@ components:
                         id: {type: string, format: uuid}
                         name: {type: string}
                         lastOffset: {type: integer, minimum: -1}
+                        ordered: {$ref: '#/components/schemas/Unordered'}
                         logStart: {type: integer, minimum: 0}
                         lastWriteAt: {type: [string, "null"], format: date-time}
                   next: {type: [string, "null"], description: Where the next page begins.}
@@ -7312,6 +7398,7 @@ components:
           enum: [polling, busy, none]
         lastPollAt: {type: [string, "null"], format: date-time, description: Up to 6 seconds behind. Null after a week without a pop.}
         limits: {$ref: '#/components/schemas/Limits'}
+        running: {type: integer, minimum: 0, description: Only with `maxRunning`. The messages that count against it now.}
         sqs: {$ref: '#/components/schemas/SQSQueue'}
     GroupPage:
       type: object
@@ -7343,6 +7430,7 @@ components:
       properties:
         consumerGroup: {type: string}
         partition: {type: string}
+        ordered: {$ref: '#/components/schemas/Unordered'}
         partitionId: {type: string, format: uuid}
         state: {$ref: '#/components/schemas/CursorState'}
         hasCursor: {type: boolean, description: It is false if the group has not read the partition yet.}
@@ -7352,6 +7440,8 @@ components:
         lagSeconds: {type: integer, minimum: 0, description: Its age; 0 without one.}
         leaseExpiresAt: {type: [string, "null"], format: date-time, description: null without a live lease.}
         leaseEndOffset: {type: [integer, "null"], minimum: 0, description: The last message of that lease.}
+        leasedMessages: {type: integer, minimum: 0, description: 'Only for unordered messages: how many are leased. The members about a lease, a wait or a halt then describe the message that most needs attention.'}
+        heldMessages: {type: integer, minimum: 0, description: 'Only for unordered messages: how many wait for a retry or are halted.'}
         worker: {type: string, description: 'The name of its holder, if that has sent one.'}
         leasedAt: {type: string, format: date-time, description: When that got the lease.}
         runningSince: {type: string, format: date-time, description: Since when it has acknowledged nothing.}
@@ -7404,6 +7494,7 @@ components:
         consumer_group: {type: string}
         queue_name: {type: string}
         partition_name: {type: string}
+        ordered: {$ref: '#/components/schemas/Unordered'}
         partition_id: {type: string, format: uuid}
         worker_id: {type: [string, "null"], description: The lease.}
         offset_lag: {type: integer, minimum: 0, description: Messages.}
@@ -7425,6 +7516,7 @@ components:
             required: [partition, workerId, lastConsumedAt, totalConsumed, offsetLag, timeLagSeconds, leaseActive]
             properties:
               partition: {type: string}
+              ordered: {$ref: '#/components/schemas/Unordered'}
               workerId: {type: [string, "null"], description: The lease.}
               lastConsumedAt: {type: "null"}
               totalConsumed: {type: integer, minimum: 0}
@@ -7457,6 +7549,7 @@ components:
           minimum: 0
           description: Only in one partition. The next message to deliver, from the first retained offset to the next one to be written.
         timestamp: {type: [string, "null"], format: date-time}
+        ordered: {$ref: '#/components/schemas/OffsetOrdered'}
     SeekPreview:
       type: object
       required: [success, dryRun, consumerGroup, queueName, partitions, skipped, redelivered, leasesEnded, haltsEnded]
@@ -7496,6 +7589,7 @@ components:
           required: [partitionName, updated]
           properties:
             partitionName: {type: string}
+            ordered: {$ref: '#/components/schemas/Unordered'}
             offset: {type: integer, format: int64, minimum: 0, description: Present after a seek to an offset.}
             updated: {const: true}
     Limits:
@@ -7505,6 +7599,10 @@ components:
         burst: {type: [integer, "null"], minimum: 1, maximum: 1000000, description: "How many of them may come at once. The default is one second's worth, and at least 1."}
         partitionRatePerSecond: {type: [number, "null"], minimum: 0.00001157, maximum: 1000000, description: Messages per second for each partition by itself.}
         partitionBurst: {type: [integer, "null"], minimum: 1, maximum: 1000000, description: 'Like `burst`, for each partition.'}
+        shareRatePerSecond: {type: [number, "null"], minimum: 0.00001157, maximum: 1000000, description: "Messages per second for each share: the prefix before the queue's `fairnessSeparator`, or else the partition."}
+        shareBurst: {type: [integer, "null"], minimum: 1, maximum: 1000000, description: 'Like `burst`, for each share.'}
+        maxRunning: {type: [integer, "null"], minimum: 1, maximum: 10000, description: 'Messages that the group has leased at once, over all brokers. A partition then leases one message at a time.'}
+        shareMaxRunning: {type: [integer, "null"], minimum: 1, maximum: 10000, description: 'Like `maxRunning`, for each share.'}
     GroupLimits:
       allOf:
         - {$ref: '#/components/schemas/Limits'}
@@ -7560,6 +7658,7 @@ components:
     SkipRequest:
       type: object
       properties:
+        ordered: {$ref: '#/components/schemas/OffsetOrdered'}
         offset: {type: [integer, "null"], minimum: 0, description: 'Skips only if the head is at this offset, which makes the request safe to repeat.'}
     Skipped:
       type: object
@@ -7585,6 +7684,7 @@ components:
             required: [partition, partitionId, state, offset, transactionId, attempts, lastError, since, until]
             properties:
               partition: {type: string}
+              ordered: {$ref: '#/components/schemas/Unordered'}
               partitionId: {type: [string, "null"], format: uuid, description: null for a paused partition that does not exist.}
               state: {type: string, enum: [halted, paused, waiting, expiring, running]}
               offset: {type: [integer, "null"], minimum: 0, description: The message that a skip would dead-letter; null if none is pending.}
@@ -7742,6 +7842,7 @@ components:
         result: {type: string, enum: [moved, duplicate], description: '`duplicate` means that the partition''s dedup window already has the message.'}
         queue: {type: string, description: The destination queue.}
         partition: {type: string}
+        ordered: {$ref: '#/components/schemas/Unordered'}
         consumerGroup: {type: string, description: The group that dead-lettered the message.}
         onlyGroup: {type: boolean, const: true, description: Present if only that group receives it.}
         dlqId: {type: string, format: uuid}
@@ -7793,6 +7894,7 @@ components:
       properties:
         queue: {type: string}
         partition: {type: string}
+        ordered: {$ref: '#/components/schemas/Unordered'}
         partitionId: {type: string, format: uuid}
         firstOffset: {type: [integer, "null"], format: int64, description: 'The oldest retained message, or null if there is none.'}
         lastOffset: {type: integer, format: int64, minimum: -1, description: 'The newest message ever pushed, or -1.'}
@@ -7835,6 +7937,7 @@ components:
               transactionId: {type: string}
               queue: {type: string}
               partition: {type: string}
+              ordered: {$ref: '#/components/schemas/Unordered'}
               partitionId: {type: string, format: uuid}
               offset: {type: [integer, "null"], format: int64}
               consumerGroup: {type: string}
@@ -7877,6 +7980,7 @@ components:
         queuePath: {type: string}
         queue: {type: string}
         partition: {type: string}
+        ordered: {$ref: '#/components/schemas/Unordered'}
         namespace: {type: string}
         task: {type: string}
         queuePriority: {type: integer}
@@ -7920,6 +8024,7 @@ components:
         offset: {type: integer, format: int64, minimum: 0}
         queue: {type: string}
         partition: {type: string}
+        ordered: {$ref: '#/components/schemas/Unordered'}
         queuePath: {type: string}
         namespace: {type: string}
         task: {type: string}
@@ -7984,6 +8089,7 @@ components:
                   partition_id: {type: string, format: uuid}
                   queue_name: {type: string}
                   partition_name: {type: string}
+                  ordered: {$ref: '#/components/schemas/Unordered'}
                   message_payload: {type: "null"}
         total: {type: integer, minimum: 0, description: Number of traces with that name.}
         pagination: {$ref: '#/components/schemas/Pagination'}
@@ -8027,6 +8133,7 @@ components:
         offset: {type: [integer, "null"], format: int64, minimum: 0, description: The offset that the message had. Null for a timer and for a row of `queen.send`.}
         queue: {type: string}
         partition: {type: string}
+        ordered: {$ref: '#/components/schemas/Unordered'}
         consumerGroup: {type: string}
         errorMessage: {type: [string, "null"]}
         isEncrypted: {const: true, description: Present if the payload is stored encrypted.}
@@ -8162,6 +8269,7 @@ components:
         queue: {type: string, minLength: 1, maxLength: 255}
         timerKey: {type: string, minLength: 1}
         partition: {type: string, minLength: 1, description: The default is `Default`.}
+        ordered: {$ref: '#/components/schemas/Ordered'}
         delayMs: {type: number, description: Counted from now; 0 or less is delivered at once.}
         txn: {type: [string, "null"], description: Transaction id of the message. The default is the message id.}
         payloadJson: {$ref: '#/components/schemas/AnyJSON'}
@@ -8196,6 +8304,7 @@ components:
         queue: {type: string}
         timerKey: {type: string}
         partition: {type: string}
+        ordered: {$ref: '#/components/schemas/Unordered'}
         deliverAt: {type: string, format: date-time}
         txn: {type: string}
         messageId: {type: string, format: uuid}
@@ -8261,6 +8370,7 @@ components:
         timezone: {type: [string, "null"], description: An IANA time zone of at most 255 bytes for `cron`. The default is UTC.}
         everyMs: {type: [integer, "null"], format: int64, minimum: 1000, maximum: 315360000000}
         partition: {type: string, description: The default is `Default`.}
+        ordered: {$ref: '#/components/schemas/Ordered'}
         payload: {description: 'Any JSON value, of at most `QUEEN_TIMERS_MAX_PAYLOAD_BYTES`.'}
         headers: {$ref: '#/components/schemas/SentHeaders'}
         paused: {type: boolean, description: The default is false.}
@@ -8274,6 +8384,7 @@ components:
         timezone: {type: [string, "null"], description: Null for an interval.}
         everyMs: {type: [integer, "null"], format: int64}
         partition: {type: string}
+        ordered: {$ref: '#/components/schemas/Unordered'}
         paused: {type: boolean}
         nextAt: {type: [string, "null"], format: date-time, description: 'The next instant, which is in the past while it is due. Null while paused.'}
         lastAt: {type: [string, "null"], format: date-time, description: The instant of the last message.}
@@ -8609,7 +8720,7 @@ components:
           description: Programs should match this and `check`, because the texts may change. Later versions may add values to both.
           enum: [spool, database, maintenance, switch, no-statistics, old-statistics, overdue, stuck, halted, paused, lagging,
             unread, failing, unassigned, full, dead-letters, no-retention, past-retention, dead-rows, session, encryption,
-            suspended, suspending, unfinished-split, disk-full, row-security, durability, expiring, long-running, no-retry-delay, production, check-failed, more]
+            suspended, suspending, unfinished-split, disk-full, row-security, durability, expiring, long-running, one-partition, no-retry-delay, production, check-failed, more]
         severity: {enum: [info, warning, error], description: 'An error means that messages do not flow, or that the check failed. `info` is a suggestion about a setting that can hurt later.'}
         problem: {type: string}
         detail: {type: string, description: 'More about the problem, such as the error that halted a partition.'}

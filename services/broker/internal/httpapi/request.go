@@ -125,7 +125,7 @@ func PathAddress(c *Exchange) (at Address, err error) {
 		return at, err
 	}
 	id, err := uuid.Parse(at.PartitionID)
-	at.Partition, at.Exists = id, err == nil
+	at.Partition, at.Exists = wire.LogOf(id), err == nil
 	return at, c.Call.CheckIDs(c.Ctx(), id)
 }
 

@@ -27,6 +27,7 @@ var queueRows = map[string]string{
 	"queen.log_dlq":              `(partition_id, consumer_group, "offset") SELECT p.id, 'g', 0`,
 	"queen.log_pauses":           `(queue_id, consumer_group, paused_until) SELECT q.id, 'g', 'infinity'`,
 	"queen.log_limits":           `SELECT q.id, 'g'`,
+	"queen.log_share_limits":     `SELECT q.id, 'g', 0`,
 	"queen.consumer_watermarks":  `(queue_id, consumer_group) SELECT q.id, 'g'`,
 	"queen.stats":                `(stat_type, stat_key, queue_id) SELECT 'queue', q.id, q.id`,
 	"queen.retention_history":    `(partition_id, retention_type) SELECT p.id, 'retention'`,

@@ -7,6 +7,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/queenmq/queen/services/internal/collector"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // PartitionsDefault is the number of partition names that a broker caches, which take about 20 MB.
@@ -34,6 +35,7 @@ func NewPartitions(size int) *Partitions {
 
 // Put stores a partition. An entry without a queue never replaces an existing one.
 func (m *Partitions) Put(id uuid.UUID, partition Partition) {
+	id = wire.LogOf(id)
 	if known, ok := m.cache.Get(id); ok && (known == partition || partition.Queue == "") {
 		return
 	}
@@ -45,7 +47,7 @@ func (m *Partitions) Get(id uuid.UUID) (Partition, bool) {
 	if m == nil {
 		return Partition{}, false
 	}
-	return m.cache.Get(id)
+	return m.cache.Get(wire.LogOf(id))
 }
 
 // Queue returns the statistics key for a partition: its queue if that is cached, and otherwise its
@@ -54,7 +56,7 @@ func (m *Partitions) Queue(id uuid.UUID) collector.Key {
 	if partition, ok := m.Get(id); ok && partition.Queue != "" {
 		return collector.Queue(partition.Tenant, partition.Queue)
 	}
-	return collector.Lane(id)
+	return collector.Lane(wire.LogOf(id))
 }
 
 // ParsePartitionID parses a partition id sent by a client. The error text is PostgreSQL's, because it is

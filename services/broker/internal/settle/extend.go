@@ -122,7 +122,7 @@ func (s *Service) findLeases(batch []*dbcall.Waiter[string, []store.CursorKey]) 
 }
 
 // LeaseStates returns the state of each lease. It always asks the database, because any broker may have
-// ended a lease or paused its group.
+// ended a lease or paused its group. A lease that has ended is announced, because queen.ack cannot do that.
 func (s *Service) LeaseStates(ctx context.Context, tenant uuid.UUID, leases []store.CursorLease) (states []string, err error) {
 	release, err := s.Admission.Acquire(ctx, limits.ClassAck)
 	if err != nil {
@@ -133,7 +133,35 @@ func (s *Service) LeaseStates(ctx context.Context, tenant uuid.UUID, leases []st
 		states, err = s.Store.LeaseStates(ctx, tenant, leases)
 		return err
 	})
+	s.announceIn(store.LeaseEnded, tenant, leases, states)
 	return states, err
+}
+
+// Shorten hands back the messages of each lease that come after its offset, and returns the states of the leases.
+func (s *Service) Shorten(ctx context.Context, tenant uuid.UUID, leases []store.CursorLease, offsets []int64) (states []string, err error) {
+	release, err := s.Admission.Acquire(ctx, limits.ClassAck)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	for _, l := range leases {
+		s.Registry.Forget(l.PartitionID, l.Group, l.Worker)
+	}
+	err = dbcall.Retry(ctx, time.Now().Add(s.deadline), func(ctx context.Context) (err error) {
+		states, err = s.Store.ShortenLeases(ctx, tenant, leases, offsets)
+		return err
+	})
+	s.announceIn(store.LeaseShortened, tenant, leases, states)
+	return states, err
+}
+
+// announceIn has pops check the partitions of the leases that are in a state.
+func (s *Service) announceIn(state string, tenant uuid.UUID, leases []store.CursorLease, states []string) {
+	for i := range states {
+		if l := leases[i]; states[i] == state {
+			s.Announcer.Released(tenant, l.PartitionID, l.Group, l.Worker, "", "", false)
+		}
+	}
 }
 
 // Isolate makes an expiry of a held lease count against its message, and returns the state of the lease.

@@ -49,6 +49,7 @@ type Store interface {
 	HasOtherTenants(ctx context.Context) (bool, error)
 	OwnedPartitions(ctx context.Context, tenant uuid.UUID, partitions []uuid.UUID) ([]uuid.UUID, error)
 	LeaseStates(ctx context.Context, tenant uuid.UUID, leases []store.CursorLease) ([]string, error)
+	ShortenLeases(ctx context.Context, tenant uuid.UUID, leases []store.CursorLease, offsets []int64) ([]string, error)
 	IsolateLease(ctx context.Context, tenant uuid.UUID, lease store.Isolation) (string, error)
 	RenewCursors(ctx context.Context, worker string, seconds int, at []store.CursorKey, wait bool) (store.Renewal, error)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Local applies local and remote announcements to this process. Only HotList and Waker are required.
@@ -86,6 +87,7 @@ func (l *Local) Stopped(partition uuid.UUID, group string, offset int64) {
 // Released wakes the pops that a lease was blocking. The hot list cannot do this alone, because
 // it does not track partitions that are only popped by name.
 func (l *Local) Released(r Release) {
+	r.PartitionID = wire.LogOf(r.PartitionID)
 	l.progress(r.Tenant, r.PartitionID, r.Group)
 	r.Queue, r.Partition = l.names(r.Tenant, r.PartitionID, r.Queue, r.Partition)
 	l.promote(r)
@@ -123,6 +125,9 @@ func (l *Local) names(tenant, id uuid.UUID, queue, partition string) (string, st
 func (l *Local) CursorMoved(tenant uuid.UUID, queue, partition, group string) {
 	l.progress(tenant, uuid.Nil, group)
 	l.HotList.MarkGroup(tenant, queue, partition, group)
+	if partition != "" { // a change by name applies to both logs
+		l.HotList.MarkGroup(tenant, queue, wire.OtherLog(partition), group)
+	}
 	l.Waker.Unblock(tenant, queue, partition, group)
 }
 

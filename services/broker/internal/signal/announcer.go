@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Announcer announces what this broker has committed, locally and to its peers. It is safe for
@@ -167,14 +168,18 @@ func (a *Announcer) Held(tenant, partitionID uuid.UUID, group, queue, partition 
 	}
 }
 
-// Held handles a hold that began in this process or at a peer. It wakes no pop before the hold ends.
+// Held handles a hold that began in this process or at a peer. It wakes no pop before the hold ends, except in an
+// unordered log, where the ack may have handed other messages back.
 func (l *Local) Held(h Hold) {
-	l.progress(h.Tenant, h.PartitionID, h.Group)
+	l.progress(h.Tenant, wire.LogOf(h.PartitionID), h.Group)
 	queue, partition := l.names(h.Tenant, h.PartitionID, h.Queue, h.Partition)
 	if queue == "" || partition == "" {
 		return
 	}
 	l.HotList.Hold(h.Tenant, queue, partition, h.Group, h.Wait)
+	if wire.Unordered(partition) {
+		l.Waker.Unblock(h.Tenant, queue, partition, h.Group)
+	}
 	if h.Wait >= 0 && h.Wait <= timedWaitMax {
 		// The names may point into the buffer of a request.
 		queue, partition, group := strings.Clone(queue), strings.Clone(partition), strings.Clone(h.Group)

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // Tick is the interval over which repeated wakes of one partition are coalesced. The first wake is
@@ -29,7 +31,7 @@ type scope struct {
 }
 
 // Hub delivers announcements of new messages to the waiters that they concern. An announcement is
-// only a hint, and does not guarantee that messages are available.
+// only a hint, and does not guarantee that messages are available. The two logs of a partition are one topic.
 type Hub struct {
 	// mu protects the fields below and all wait sets, classes and waiters. It is held while
 	// Sleeper.Woken runs, so it comes before any lock that Woken takes.
@@ -52,6 +54,7 @@ func (h *Hub) Listen(f func(tenant uuid.UUID, queue, group string)) { h.listener
 
 // Register adds a waiter in the busy state. Call it before checking for messages.
 func (h *Hub) Register(t Topic, owner Sleeper) *Waiter {
+	t.Partition = wire.UserName(t.Partition)
 	w := &Waiter{hub: h, topic: t, owner: owner}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,7 +74,7 @@ func (h *Hub) Wake(tenant uuid.UUID, queue, partition string) {
 		return
 	}
 	if g := h.sets[scope{tenant, queue}]; g != nil && queue != "" {
-		g.announce(partition)
+		g.announce(wire.UserName(partition))
 	}
 	h.discover(tenant, queue, partition)
 }
@@ -107,7 +110,7 @@ func (h *Hub) Unblock(tenant uuid.UUID, queue, partition, group string) {
 		return
 	}
 	if g := h.sets[scope{tenant, queue}]; g != nil && queue != "" {
-		g.unblock(partition, group)
+		g.unblock(wire.UserName(partition), group)
 	}
 	h.discover(tenant, queue, partition)
 }
@@ -134,6 +137,7 @@ func (h *Hub) Due(t Topic) { h.signal(t, Found|Wide) }
 
 // signal wakes one waiter of a topic.
 func (h *Hub) signal(t Topic, r Reason) {
+	t.Partition = wire.UserName(t.Partition)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	g := h.sets[scope{t.Tenant, t.Queue}]

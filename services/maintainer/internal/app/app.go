@@ -16,8 +16,10 @@ import (
 )
 
 const (
-	// purgeEvery is the interval at which pauses that have ended and old polls are deleted.
+	// purgeEvery is the interval at which pauses that have ended, idle shares and old polls are deleted.
 	purgeEvery = time.Minute
+	// reviewEvery is about how long retention and statistics lag behind a group that has stopped popping unordered messages.
+	reviewEvery = 5 * time.Second
 	// An unfinished suspension is tried at this interval, with this wait for open transactions.
 	suspensionsEvery = 5 * time.Second
 	suspensionsWait  = 2 * time.Second
@@ -60,6 +62,8 @@ func (a *App) Run(ctx context.Context) error {
 		lifecycle.Component{Name: "retention", Run: a.retention.Run},
 		lifecycle.Component{Name: "watch", Run: a.watch.Run},
 		a.loop("pauses", purgeEvery, db.PurgePauses),
+		a.loop("shares", purgeEvery, db.PurgeShares),
+		a.loop("ranges", reviewEvery, db.ReviewRanges),
 		a.loop("polls", purgeEvery, db.PurgePolls),
 		a.loop("suspensions", suspensionsEvery, func(ctx context.Context) error { return db.CompleteSuspensions(ctx, suspensionsWait) }),
 	)

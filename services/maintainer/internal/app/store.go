@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/queenmq/queen/services/internal/pgdb"
 	"github.com/queenmq/queen/services/internal/sqlcall"
 )
@@ -14,15 +16,38 @@ type Database struct{ DB *pgdb.DB }
 const (
 	// pauseGrace is how long a pause is kept after its end, so that every broker sees it end.
 	pauseGrace = 10 * time.Minute
-	// pausePurgeRows is the number of pauses that one transaction deletes.
-	pausePurgeRows = 5000
+	// One transaction deletes at most purgeRows pauses or shares, or reviews at most reviewRows cursors.
+	purgeRows  = 5000
+	reviewRows = 100
 )
 
 // PurgePauses deletes the pauses of all tenants that have ended (log_purge_pauses_v1).
 func (d Database) PurgePauses(ctx context.Context) error {
-	for deleted := pausePurgeRows; deleted == pausePurgeRows; {
-		err := sqlcall.ForAll(d.DB).Row(ctx, "purge pauses", `SELECT queen.log_purge_pauses_v1($1, $2)`, []any{pauseGrace, pausePurgeRows}, &deleted)
+	return d.repeat(ctx, "purge pauses", `SELECT queen.log_purge_pauses_v1($1, $2) = $2`, pauseGrace, purgeRows)
+}
+
+// PurgeShares deletes what idle shares have used of their limits (log_purge_shares_v1), one group after the other.
+func (d Database) PurgeShares(ctx context.Context) error {
+	var queue uuid.NullUUID
+	var group *string
+	for more := true; more; more = queue.Valid {
+		err := sqlcall.ForAll(d.DB).Row(ctx, "purge shares", `SELECT * FROM queen.log_purge_shares_v1($1, $2, $3)`, []any{queue, group, purgeRows}, &queue, &group)
 		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ReviewRanges moves the cursors of unordered messages that no claim has moved in time (log_review_overdue_v1).
+func (d Database) ReviewRanges(ctx context.Context) error {
+	return d.repeat(ctx, "review ranges", `SELECT queen.log_review_overdue_v1($1) = $1`, reviewRows)
+}
+
+// repeat runs a statement until it returns false.
+func (d Database) repeat(ctx context.Context, name, statement string, args ...any) error {
+	for more := true; more; {
+		if err := sqlcall.ForAll(d.DB).Row(ctx, name, statement, args, &more); err != nil {
 			return err
 		}
 	}

@@ -28,6 +28,7 @@ type Message struct {
 	Partition       string          `json:"partition"`
 	LeaseID         string          `json:"leaseId"`
 	ConsumerGroup   string          `json:"consumerGroup"`
+	Ordered         *bool           `json:"ordered,omitempty"`
 	DeliveryAttempt int             `json:"deliveryAttempt"`
 	Attempt         int             `json:"attempt,omitempty"`
 	Suspect         bool            `json:"suspect,omitempty"`

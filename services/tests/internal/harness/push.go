@@ -18,6 +18,7 @@ type Item struct {
 	TransactionID string    `json:"transactionId,omitempty"`
 	Payload       any       `json:"payload"`
 	Headers       any       `json:"headers,omitempty"`
+	Ordered       *bool     `json:"ordered,omitempty"`
 	DelayMs       int64     `json:"delayMs,omitempty"`
 	DeliverAt     time.Time `json:"deliverAt,omitzero"`
 }

@@ -168,7 +168,10 @@ func (s *Service) replay(
 		return out, wire.Invalid("a dead letter of a timer is not replayed: schedule the timer again, and delete the letter")
 	}
 	out.Tenant, out.ProducerSub = call.Tenant, call.Subject
-	out.Queue, out.Partition = cmp.Or(to.Queue, out.Letter.Queue), cmp.Or(to.Partition, out.Letter.Partition)
+	out.Queue, out.Partition = cmp.Or(to.Queue, out.Letter.Queue), out.Letter.Partition
+	if to.Partition != "" {
+		out.Partition = wire.StoredName(to.Partition, !wire.Unordered(out.Letter.Partition))
+	}
 	if err := call.CheckQueues(out.Queue); err != nil {
 		return out, err
 	}

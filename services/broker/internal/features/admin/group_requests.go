@@ -16,6 +16,7 @@ type Seek struct {
 	Empty     bool   // the body has no member
 	ToStart   bool
 	Offset    *int64
+	Unordered bool // Offset is one of the unordered messages
 }
 
 // SeekTargets names the targets that a seek allows.
@@ -23,7 +24,7 @@ const SeekTargets = "a seek needs exactly one target: toEnd=true, toStart=true, 
 
 var seekMembers = []string{"toEnd", "timestamp", "toStart", "offset"}
 
-var seekNames = wire.NewNames(seekMembers...).Strict().
+var seekNames = wire.NewNames(append(seekMembers, wire.MemberOrdered)...).Strict().
 	Unsupported("dryRun", "the route seek-preview")
 
 // ReadSeek reads the body of a seek, which may be empty. Null counts as absent.
@@ -36,6 +37,9 @@ func ReadSeek(body []byte) (Seek, wire.Warnings, error) {
 	_, s.Timestamp = f.Instant("timestamp")
 	if f.Given("offset") {
 		s.Offset = new(int64(f.Int("offset", 0, 0, math.MaxInt)))
+	}
+	if s.Unordered = !f.Bool(wire.MemberOrdered, true); s.Offset == nil && f.Given(wire.MemberOrdered) {
+		f.Reject(wire.MemberOrdered, "is allowed only with an `offset`; any other seek applies to all messages")
 	}
 	targets := 0
 	for _, given := range []bool{s.ToEnd, s.Timestamp != "", s.ToStart, s.Offset != nil} {
@@ -77,7 +81,7 @@ func ReadSubscription(body []byte) (time.Time, wire.Warnings, error) {
 
 var (
 	pauseNames = wire.NewNames("until").Strict()
-	skipNames  = wire.NewNames("offset").Strict()
+	skipNames  = wire.NewNames("offset", wire.MemberOrdered).Strict()
 )
 
 // ReadPause returns the end of a pause, or the zero time if the body gives none. The end must lie
@@ -94,12 +98,18 @@ func ReadPause(body []byte, now time.Time) (time.Time, error) {
 	return until, f.Err()
 }
 
-// ReadSkip returns the offset that the client expects at the head, or nil if the body gives none.
-func ReadSkip(body []byte) (*int64, error) {
+// Skip is the body of a skip.
+type Skip struct {
+	Offset    *int64 // that the client expects at the head
+	Unordered bool   // the message is an unordered one
+}
+
+// ReadSkip reads the body of a skip, which may be empty.
+func ReadSkip(body []byte) (Skip, error) {
 	f := wire.ReadOptionalObject(body, skipNames)
-	if !f.Given("offset") {
-		return nil, f.Err()
+	s := Skip{Unordered: !f.Bool(wire.MemberOrdered, true)}
+	if f.Given("offset") {
+		s.Offset = new(int64(f.Int("offset", 0, 0, math.MaxInt)))
 	}
-	offset := int64(f.Int("offset", 0, 0, math.MaxInt))
-	return &offset, f.Err()
+	return s, f.Err()
 }

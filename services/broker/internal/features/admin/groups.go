@@ -117,13 +117,13 @@ func (s *Service) SeekPartition(ctx context.Context, call *entry.Call, scope Sco
 
 // PreviewSeek returns what a seek would do, in the whole queue if the scope has no partition.
 func (s *Service) PreviewSeek(ctx context.Context, call *entry.Call, scope Scope, seek Seek) (json.RawMessage, error) {
-	var partition *string
-	if scope.Partition != "" {
-		partition = &scope.Partition
-	}
-	at, to, err := enterSeek(call, scope, seek, partition == nil)
+	at, to, err := enterSeek(call, scope, seek, scope.Partition == "")
 	if err != nil {
 		return nil, err
+	}
+	var partition *string
+	if at.Partition != "" {
+		partition = &at.Partition
 	}
 	return s.deps.Slots.Read(ctx, "seek preview", entry.ErrNotFound, func(ctx context.Context) (json.RawMessage, error) {
 		return s.deps.Groups.PreviewSeek(ctx, at.Tenant, at.Queue, partition, at.Group, to)
@@ -146,6 +146,7 @@ func enterSeek(call *entry.Call, scope Scope, seek Seek, wholeQueue bool) (at Te
 	case seek.ToEnd:
 		return at, SeekTo{End: true}, nil
 	}
+	at.Partition = wire.StoredName(at.Partition, !seek.Unordered)
 	return at, SeekTo{At: instant, Start: seek.ToStart, Offset: seek.Offset}, seek.Check()
 }
 
@@ -187,7 +188,7 @@ func (s *Service) Resume(ctx context.Context, call *entry.Call, scope Scope, wai
 }
 
 // Skip dead-letters the message at the head of a partition, as Heads.Skip describes.
-func (s *Service) Skip(ctx context.Context, call *entry.Call, scope Scope, offset *int64) (Skipped, error) {
+func (s *Service) Skip(ctx context.Context, call *entry.Call, scope Scope, skip Skip) (Skipped, error) {
 	at, err := enterGroup(call, entry.ControlGroup, scope)
 	if err == nil {
 		err = call.CheckConsumer(ctx, at.Group)
@@ -195,7 +196,8 @@ func (s *Service) Skip(ctx context.Context, call *entry.Call, scope Scope, offse
 	if err != nil {
 		return Skipped{}, err
 	}
-	return entry.InSlot(ctx, s.deps.Slots, "skip", func(ctx context.Context) (Skipped, error) { return s.deps.Heads.Skip(ctx, at, offset) })
+	at.Partition = wire.StoredName(at.Partition, !skip.Unordered)
+	return entry.InSlot(ctx, s.deps.Slots, "skip", func(ctx context.Context) (Skipped, error) { return s.deps.Heads.Skip(ctx, at, skip.Offset) })
 }
 
 // change runs a change to cursors and announces it.

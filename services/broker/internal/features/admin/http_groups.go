@@ -24,7 +24,7 @@ func (a *Routes) addGroupRoutes() {
 	const root = "/api/v1/consumer-groups"
 	a.Read(root, entry.Read, a.listGroups).Finding(httpapi.Listed)
 	a.ReadWith(root+"/lagging", entry.Read, wire.NewNames("minLagSeconds", "limit"), a.laggingPartitions).Finding(httpapi.Listed)
-	a.ReadWith(root+"/:group", entry.Read, wire.NewNames("queue", "after", "limit"), a.groupDetails).Finding(httpapi.Listed)
+	a.ReadWith(root+"/:group", entry.Read, wire.NewNames("queue", "after", wire.MemberOrdered, "limit"), a.groupDetails).Finding(httpapi.Listed)
 	a.ReadWith("/api/v1/resources/consumer-groups", entry.Read, wire.NewNames("name", "queue", wire.KindGroup, "state", "sort", "limit", "after"), a.groupPage).Finding(httpapi.Named)
 	a.ReadWith(root+"/:group/queues/:queue/cursors", entry.Read, wire.NewNames("state", "sort", "limit", "after"), a.cursorPage)
 	a.ReadWith(root+"/:group/queues/:queue/workers", entry.Read, wire.NewNames("limit", "after"), a.workerPage)
@@ -60,7 +60,7 @@ func (a *Routes) groupDetails(c *httpapi.Exchange, p *wire.Fields) error {
 		return err
 	}
 	page := CursorFilter{
-		Group: group, Queue: p.Name("queue", wire.KindQueue), After: p.Name("after", wire.KindPartition),
+		Group: group, Queue: p.Name("queue", wire.KindQueue), After: p.Log(p.Name("after", wire.KindPartition)),
 		Limit: httpapi.WholeLimit(p, groupPartitionsMax, "continue with the parameters queue and after"),
 	}
 	if page.After != "" && page.Queue == "" {
@@ -311,11 +311,11 @@ func respondPaused(c *httpapi.Exchange, changed Changed, err error) error {
 
 // skip handles POST .../partitions/:partition/skip.
 func (a *Routes) skip(c *httpapi.Exchange, at Scope) error {
-	offset, err := httpapi.ParseStrict(c, ReadSkip)
+	skip, err := httpapi.ParseStrict(c, ReadSkip)
 	if err != nil {
 		return err
 	}
-	skipped, err := a.Admin.Skip(c.Ctx(), c.Call, at, offset)
+	skipped, err := a.Admin.Skip(c.Ctx(), c.Call, at, skip)
 	if err != nil {
 		return err
 	}

@@ -104,6 +104,7 @@ type replayResponse struct {
 	Result                string   `json:"result"`
 	Queue                 string   `json:"queue"`
 	Partition             string   `json:"partition"`
+	Ordered               *bool    `json:"ordered,omitempty"`
 	ConsumerGroup         string   `json:"consumerGroup"`
 	ID                    string   `json:"dlqId"`
 	OriginalTransactionID string   `json:"originalTransactionId"`
@@ -129,7 +130,7 @@ func moved(c *httpapi.Exchange, out Replayed) error {
 		status = wire.StatusDuplicate
 	}
 	return c.RespondValue(http.StatusOK, replayResponse{
-		Success: true, Result: string(out.Result), Queue: out.Queue, Partition: out.Partition, ConsumerGroup: out.Letter.Group,
+		Success: true, Result: string(out.Result), Queue: out.Queue, Partition: wire.UserName(out.Partition), Ordered: wire.OrderedMember(out.Partition), ConsumerGroup: out.Letter.Group,
 		ID: out.Letter.ID.String(), OriginalTransactionID: out.Letter.TransactionID, Removed: out.Result == store.ReplayMoved,
 		OnlyGroup: out.Group != "",
 		As:        replayed{MessageID: out.MessageID, TransactionID: out.TransactionID, QueueName: out.Queue, Status: status, Offset: out.Offset},

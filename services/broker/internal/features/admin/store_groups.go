@@ -75,8 +75,9 @@ type GroupSummary struct {
 	LagRank int64 `json:"lagRank,omitempty"`
 	// SQS is set only for the SQSGroup of an SQS queue.
 	SQS *SQSSummary `json:"sqs,omitempty"`
-	// Limits is nil without rate limits.
-	Limits map[string]*float64 `json:"limits,omitempty"`
+	// Limits is nil without any, and Running without maxRunning.
+	Limits  map[string]*float64 `json:"limits,omitempty"`
+	Running *int64              `json:"running,omitempty"`
 }
 
 // GroupSummaries returns the groups of one queue or, if queue is empty, of all queues, in no order

@@ -64,6 +64,7 @@ type StuckPage struct {
 // StuckPartition is a held partition and the message at its head.
 type StuckPartition struct {
 	Partition   string     `json:"partition"`
+	Ordered     *bool      `json:"ordered,omitempty"`
 	PartitionID *uuid.UUID `json:"partitionId"` // nil for a paused partition that does not exist
 	State       string     `json:"state"`
 	Offset      *int64     `json:"offset"` // nil if nothing is pending

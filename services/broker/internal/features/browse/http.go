@@ -62,8 +62,8 @@ func (a *Routes) Register() {
 	}
 	a.ReadWith("/api/v1/messages", entry.Read, filters("offset").Ignoring("consumerGroup"), a.listMessages).Finding(httpapi.Listed).Size = limits.Bulky
 	a.ReadWith("/api/v1/messages/search", entry.Read, filters("transactionId"), a.searchMessages).Finding(httpapi.Listed).Size = limits.Bulky
-	a.ReadWith("/api/v1/partitions/messages", entry.Read, wire.NewNames("queue", "partition", "start", "limit", "contains", "header"), a.listPartitionMessages).Finding(httpapi.Named).Size = limits.Bulky
-	a.ReadWith("/api/v1/partitions/messages/:offset", entry.Read, wire.NewNames("queue", "partition"), a.getPartitionMessage).Finding(httpapi.Named).Size = limits.Bulky
+	a.ReadWith("/api/v1/partitions/messages", entry.Read, wire.NewNames("queue", "partition", wire.MemberOrdered, "start", "limit", "contains", "header"), a.listPartitionMessages).Finding(httpapi.Named).Size = limits.Bulky
+	a.ReadWith("/api/v1/partitions/messages/:offset", entry.Read, wire.NewNames("queue", "partition", wire.MemberOrdered), a.getPartitionMessage).Finding(httpapi.Named).Size = limits.Bulky
 	a.Read("/api/v1/messages/:partitionId/:transactionId", entry.Read, a.getMessage).Finding(httpapi.Named).Size = limits.Bulky
 	a.ReadWith("/api/v1/resources/partitions", entry.Read, wire.NewNames("name", "contains", "queue", "limit", "after"), a.partitionPage).Finding(httpapi.Listed)
 	a.addTraceRoutes()
@@ -128,7 +128,7 @@ func partitionRange(c *httpapi.Exchange, p *wire.Fields) PartitionRange {
 	}
 	queue := p.Name("queue", wire.KindQueue)
 	p.Fail(c.Call.CheckQueues(queue))
-	return PartitionRange{Tenant: c.Call.Tenant, Queue: queue, Partition: p.Name("partition", wire.KindPartition)}
+	return PartitionRange{Tenant: c.Call.Tenant, Queue: queue, Partition: p.Log(p.Name("partition", wire.KindPartition))}
 }
 
 func messageFilter(c *httpapi.Exchange, p *wire.Fields) MessageFilter {

@@ -37,6 +37,7 @@ type message struct {
 	QueuePath        string          `json:"queuePath"`
 	Queue            string          `json:"queue"`
 	Partition        string          `json:"partition"`
+	Ordered          *bool           `json:"ordered,omitempty"`
 	Namespace        string          `json:"namespace"`
 	Task             string          `json:"task"`
 	QueuePriority    int             `json:"queuePriority"`
@@ -188,6 +189,7 @@ func (s *Service) copyFrame(m *message, f *segment.Frame) {
 type partitionPage struct {
 	Queue       string        `json:"queue"`
 	Partition   string        `json:"partition"`
+	Ordered     *bool         `json:"ordered,omitempty"`
 	PartitionID uuid.UUID     `json:"partitionId"`
 	FirstOffset *int64        `json:"firstOffset"`
 	LastOffset  int64         `json:"lastOffset"`

@@ -17,6 +17,7 @@ type group struct {
 	admin.GroupSummary
 	// The first halted partition and its error are read only for the groups that a report lists.
 	haltedPartition, haltError string
+	longest                    backlog // see loadLongest
 }
 
 // title begins a sentence about the group.
@@ -56,7 +57,7 @@ func (c *checker) loadGroups(ctx context.Context) ([]*group, error) {
 			}
 		}
 	}
-	return groups, nil
+	return groups, c.loadLongest(ctx, groups)
 }
 
 func (c *checker) loadHalt(ctx context.Context, g *group) error {
@@ -97,7 +98,11 @@ func (c *checker) groups(ctx context.Context) error {
 		}
 		if g.Paused || g.PartitionsPaused > 0 {
 			c.add(paused(g, w))
-		} else if g.PartitionsHalted == 0 && !expiring[key] && !running[key] && seconds(g.LagSeconds) > c.MaxLag {
+			continue
+		}
+		// More consumers would not help then, so only the advice on retries still holds.
+		explained := c.onePartition(g) && g.PartitionsWaiting == 0
+		if !explained && g.PartitionsHalted == 0 && !expiring[key] && !running[key] && seconds(g.LagSeconds) > c.MaxLag {
 			c.add(lagging(g, w))
 		}
 	}
@@ -152,7 +157,7 @@ func lagging(g *group, w *webhook) Finding {
 		f.Detail = fmt.Sprintf("It waits to retry in %s.", counted(g.PartitionsWaiting, "partition"))
 		f.Advice = fmt.Sprintf("See the errors with `queenctl stuck %[1]s`. After a repair, retry now with `queenctl resume %[1]s --waiting`.", g.args())
 	} else if g.Limits != nil && g.Consumers != "none" {
-		f.Advice = fmt.Sprintf("It has rate limits, so more consumers may not help. See them with `queenctl limits get %s`.", g.args())
+		f.Advice = fmt.Sprintf("It has limits, so more consumers may not help. See them with `queenctl limits get %s`.", g.args())
 	} else if w != nil {
 		f.Advice = fmt.Sprintf("A webhook delivers its messages. See its state, concurrency and rate with `queenctl webhook get %s`.", w.args())
 	} else if g.Consumers == "none" {

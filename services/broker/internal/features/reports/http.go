@@ -60,7 +60,7 @@ func (a *Routes) Register() {
 	a.ReadWith("/api/v1/resources/retention", entry.Read, wire.NewNames("name", "queue", "limit", "after"), a.retentionPage).Finding(httpapi.Listed)
 	a.AddRead("/api/v1/resources/queues", entry.Read, a.queueList()).Finding(httpapi.Listed)
 	// A client that does not escape the slashes of a partition sends more segments.
-	a.Read("/api/v1/resources/queues/:queue/partitions/*", entry.Read, a.getPartition)
+	a.ReadWith("/api/v1/resources/queues/:queue/partitions/*", entry.Read, wire.NewNames(wire.MemberOrdered), a.getPartition)
 	a.ReadWith("/api/v1/resources/queues/:queue", entry.Read, wire.NewNames(includePartitions), a.getQueue)
 	a.ReadWith("/api/v1/resources/queues/:queue/depth", entry.Read, wire.NewNames("group", wire.KindGroup, includePartitions), a.queueDepth)
 	a.Read("/api/v1/resources/overview", entry.Read, a.overview).Finding(httpapi.Listed)
@@ -119,7 +119,7 @@ func (a *Routes) getQueue(c *httpapi.Exchange, p *wire.Fields) error {
 }
 
 // getPartition handles GET /api/v1/resources/queues/:queue/partitions/:partition.
-func (a *Routes) getPartition(c *httpapi.Exchange) error {
+func (a *Routes) getPartition(c *httpapi.Exchange, p *wire.Fields) error {
 	queue, err := httpapi.PathName(c, "queue", wire.KindQueue)
 	if err != nil {
 		return err
@@ -127,6 +127,9 @@ func (a *Routes) getPartition(c *httpapi.Exchange) error {
 	partition, err := httpapi.PathName(c, "*", wire.KindPartition)
 	if err != nil {
 		return err
+	}
+	if partition = p.Log(partition); p.Err() != nil {
+		return p.Err()
 	}
 	return c.Lookup("partition lookup", func(ctx context.Context) (json.RawMessage, error) {
 		return a.Store.PartitionDetail(ctx, c.Call.Tenant, queue, partition)

@@ -53,10 +53,12 @@ type ExpiringGroup struct {
 	Partitions   int64
 }
 
-// LimitedGroup has the rate limits of a group, each 0 if it lacks it.
+// LimitedGroup has the limits of a group, each 0 if it lacks it.
 type LimitedGroup struct {
-	Queue, Group        string
-	Rate, PartitionRate float64
+	Queue, Group                   string
+	Rate, PartitionRate, ShareRate float64
+	MaxRunning, ShareMaxRunning    int64
+	Running                        int64 // under MaxRunning
 }
 
 // ExpiringGroups limits the series by leaving out the groups with the fewest partitions.
@@ -65,10 +67,10 @@ func (d Database) ExpiringGroups(ctx context.Context, maxQueues int) ([]Expiring
 		`SELECT r_queue, r_group, r_partitions FROM queen.group_expiring_v1($1, $2)`, maxQueues, max(maxQueues, 1))
 }
 
-// LimitedGroups returns the groups that have a rate limit.
+// LimitedGroups returns the groups that have a limit.
 func (d Database) LimitedGroups(ctx context.Context, maxQueues int) ([]LimitedGroup, error) {
-	return sqlcall.Rows[LimitedGroup](ctx, sqlcall.ForAll(d.DB), "list rate limits",
-		`SELECT r_queue, r_group, r_rate, r_partition_rate FROM queen.group_limits_v1($1, $2)`, maxQueues, max(maxQueues, 1))
+	return sqlcall.Rows[LimitedGroup](ctx, sqlcall.ForAll(d.DB), "list limits",
+		`SELECT * FROM queen.group_limits_v2($1, $2)`, maxQueues, max(maxQueues, 1))
 }
 
 // ScrapeDeps holds the dependencies of a Scrape.

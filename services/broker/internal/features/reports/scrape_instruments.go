@@ -20,6 +20,7 @@ type instruments struct {
 
 	suspended, expiring metric.Int64Observable
 	rateLimit           metric.Float64Observable
+	maxRunning, running metric.Int64Observable
 
 	parked, healthy metric.Int64Observable
 }
@@ -70,7 +71,9 @@ func newInstruments(g *meters.Group) *instruments {
 		scheduleLate:     g.Float("queen.schedules.oldest_late", "s", "How late the most overdue schedule is."),
 		suspended:        g.Int("queen.tenants.suspended", "", "Tenants that are not active, by state and cause. The cause split means an unfinished split."),
 		expiring:         g.Int("queen.consumer_group.expiring_partitions", "", "Partitions in which the lease of a consumer group keeps expiring. Other groups have no series."),
-		rateLimit:        g.Float("queen.consumer_group.rate_limit", "", "Messages per second that a consumer group may get, as a whole or in each partition. Other groups have no series."),
+		rateLimit:        g.Float("queen.consumer_group.rate_limit", "", "Messages per second that a consumer group may get, as a whole or in each partition or share. Other groups have no series."),
+		maxRunning:       g.Int("queen.consumer_group.max_running", "", "Messages that a consumer group may run at once, as a whole or in each share. Other groups have no series."),
+		running:          g.Int("queen.consumer_group.running", "", "Messages that a consumer group with maxRunning runs now."),
 		parked:           g.Int("queen.parked_long_polls", "", "Pops that wait at this broker, by queue."),
 		healthy:          g.Int("queen.file_buffer_db_healthy", "", "1 while this broker can reach the database."),
 	}
@@ -111,10 +114,17 @@ func (in *instruments) observe(s *snapshot, o metric.Observer) {
 		o.ObserveInt64(in.expiring, e.Partitions, meters.Labels("queue", e.Queue, "group", e.Group))
 	}
 	for _, l := range s.limited {
-		for scope, rate := range map[string]float64{"group": l.Rate, "partition": l.PartitionRate} {
+		for scope, rate := range map[string]float64{"group": l.Rate, "partition": l.PartitionRate, "share": l.ShareRate} {
 			if rate > 0 {
 				o.ObserveFloat64(in.rateLimit, rate, meters.Labels("queue", l.Queue, "group", l.Group, "scope", scope))
 			}
+		}
+		if l.MaxRunning > 0 {
+			o.ObserveInt64(in.maxRunning, l.MaxRunning, meters.Labels("queue", l.Queue, "group", l.Group, "scope", "group"))
+			o.ObserveInt64(in.running, l.Running, meters.Labels("queue", l.Queue, "group", l.Group))
+		}
+		if l.ShareMaxRunning > 0 {
+			o.ObserveInt64(in.maxRunning, l.ShareMaxRunning, meters.Labels("queue", l.Queue, "group", l.Group, "scope", "share"))
 		}
 	}
 	o.ObserveInt64(in.totalDeadLetters, s.totalDeadLetters, cluster)

@@ -239,7 +239,7 @@ func (c *cycle) newSinks(producerSub string, items []SinkItem) (*sinks, error) {
 		d := byName[name]
 		if d == nil {
 			d = &destination{
-				result:  SinkResult{Queue: name[0], Partition: name[1], Status: wire.StatusDuplicate},
+				result:  SinkResult{Queue: name[0], Partition: wire.UserName(name[1]), Ordered: wire.OrderedMember(name[1]), Status: wire.StatusDuplicate},
 				offsets: make(map[string]int64), written: make(map[*SinkItem]bool),
 			}
 			byName[name], s.destinations = d, append(s.destinations, d)

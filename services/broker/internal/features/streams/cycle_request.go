@@ -175,6 +175,7 @@ type CycleResponse struct {
 type SinkResult struct {
 	Queue      string    `json:"queue"`
 	Partition  string    `json:"partition"`
+	Ordered    *bool     `json:"ordered,omitempty"`
 	Status     string    `json:"status"`
 	BaseOffset *int64    `json:"baseOffset,omitempty"`
 	CreatedAt  string    `json:"createdAt,omitempty"`

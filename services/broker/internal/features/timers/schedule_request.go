@@ -19,14 +19,14 @@ const maxTimezoneBytes = 255
 type ScheduleRequest struct {
 	Cron, Timezone string
 	EveryMs        int
-	Partition      string
+	Partition      string // the stored name
 	Payload        []byte // aliases the body
 	Headers        []byte
 	Paused         bool
 }
 
 // scheduleBodyNames ignores the members that only a response has, so that a response can be sent back.
-var scheduleBodyNames = wire.NewNames("cron", "timezone", "everyMs", wire.KindPartition, "payload", wire.MemberHeaders, "paused").
+var scheduleBodyNames = wire.NewNames("cron", "timezone", "everyMs", wire.KindPartition, "payload", wire.MemberHeaders, "paused", wire.MemberOrdered).
 	Ignoring(wire.KindQueue, "key", "nextAt", "lastAt", "lastError", "producerSub", "createdAt", "updatedAt").
 	Mistake("body", "payload").Mistake("partitionKey", wire.KindPartition).Mistake("tz", "timezone").Mistake("zone", "timezone").
 	Mistake("every", "everyMs").Mistake("interval", "everyMs").Mistake("intervalMs", "everyMs").Mistake("enabled", "paused")
@@ -36,7 +36,7 @@ func ReadSchedule(body []byte) (ScheduleRequest, wire.Warnings, error) {
 	f := wire.ReadObject(body, scheduleBodyNames)
 	s := ScheduleRequest{
 		Cron: f.Text("cron"), Timezone: f.TextUpTo("timezone", maxTimezoneBytes), EveryMs: f.Int("everyMs", 0, MinEveryMs, MaxEveryMs),
-		Partition: cmp.Or(f.Name(wire.KindPartition, wire.KindPartition), wire.DefaultPartition),
+		Partition: f.Log(cmp.Or(f.Name(wire.KindPartition, wire.KindPartition), wire.DefaultPartition)),
 		Payload:   f.Raw("payload"), Headers: f.Headers(), Paused: f.Bool("paused", false),
 	}
 	switch {

@@ -58,7 +58,7 @@ func (a *Routes) wait(c *httpapi.Exchange) error {
 }
 
 // requestNames is strict, because a misspelled member would change what the request waits for.
-var requestNames = wire.NewNames(wire.KindPartition, "partitionId", "offset", "timeout", "resume").
+var requestNames = wire.NewNames(wire.KindPartition, "partitionId", "offset", "timeout", "resume", wire.MemberOrdered).
 	Mistake("timeoutMs", "timeout").Mistake("maxWaitMs", "timeout").Strict()
 
 func readRequest(body []byte) (req Request, _ error) {
@@ -78,6 +78,9 @@ func readRequest(body []byte) (req Request, _ error) {
 		if req.Offset = new(int64(f.Int("offset", 0, 0, math.MaxInt-1))); req.Partition == "" && req.PartitionID == nil {
 			f.Reject("offset", "needs a `partition` or a `partitionId`")
 		}
+	}
+	if req.Unordered = !f.Bool(wire.MemberOrdered, true); req.Offset == nil && f.Given(wire.MemberOrdered) {
+		f.Reject(wire.MemberOrdered, "is allowed only with an `offset`; any other wait covers all messages")
 	}
 	if f.Given("resume") {
 		if req.Resume = parseResume(f.Text("resume")); req.Resume == nil {

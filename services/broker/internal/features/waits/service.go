@@ -52,6 +52,7 @@ type Request struct {
 	Offset                  *int64 // nil for all that the partition holds
 	Timeout                 time.Duration
 	Resume                  *Resume
+	Unordered               bool // Offset is one of the unordered messages of Partition
 }
 
 // Service is safe for concurrent use.
@@ -94,6 +95,9 @@ func (s *Service) Wait(ctx context.Context, call *entry.Call, req Request) (r Re
 		if err := call.CheckIDs(ctx, *req.PartitionID); err != nil {
 			return r, err
 		}
+	}
+	if req.Partition != "" {
+		req.Partition = wire.StoredName(req.Partition, !req.Unordered)
 	}
 	deadline := time.Now().Add(req.Timeout)
 	if req.Offset == nil && req.Resume == nil {

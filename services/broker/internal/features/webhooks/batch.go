@@ -12,7 +12,7 @@ import (
 const (
 	// sendWithin is how long after its pop the request of a message may begin. The package comment says why.
 	sendWithin = time.Second
-	// sendLimitedWithin replaces it for a group with rate limits, which count deliveries and must space the requests.
+	// sendLimitedWithin replaces it for a group with limits, which count deliveries and must space the requests.
 	sendLimitedWithin = 100 * time.Millisecond
 )
 
@@ -26,7 +26,7 @@ func (m *message) size() int64 {
 	return int64(messageBytes + len(m.transactionID) + len(m.replayOf) + len(m.headers) + len(m.payload))
 }
 
-// batch is the messages of one partition from one pop. Of its messages, those before acked are in an ack, those
+// batch is the messages of one partition from one pop, or one unordered message. Of its messages, those before acked are in an ack, those
 // before next are complete, and those from next to before end are in memory and are to be sent.
 type batch struct {
 	partitionID, lease string
@@ -47,7 +47,7 @@ func batchesOf(popped *deliver.Result, e *endpoint, deadline time.Time) (batches
 		}
 		original, headers := settle.SplitOriginal(p.TransactionID, p.Headers)
 		m := message{
-			delivery: delivery{id: p.ID, partition: p.Partition, transactionID: p.TransactionID, offset: p.Offset, attempt: max(p.MessageAttempt, 1)},
+			delivery: delivery{id: p.ID, partition: wire.UserName(p.Partition), transactionID: p.TransactionID, offset: p.Offset, attempt: max(p.MessageAttempt, 1)},
 			filtered: e != nil && !e.accepts(headers),
 		}
 		if original != nil { // so that an endpoint recognizes the repeat

@@ -113,7 +113,7 @@ func (r *runner) pop(ctx, wait context.Context, size int) (*deliver.Result, erro
 	call.Parsed = true
 	popped, parked, err := r.Consumer.BeginPop(ctx, call, deliver.Request{Queue: r.key.Queue, ExtraWeight: deliver.Uncounted, Query: wire.PopQuery{
 		Group: r.key.Group, SubMode: modeRegistered, Batch: size, BatchGiven: true, Partitions: size, PartitionsGiven: true,
-		LeaseSeconds: messageLeaseSeconds, Wait: true, Timeout: popWait, Concurrent: true, WorkerName: "webhook",
+		LeaseSeconds: messageLeaseSeconds, Wait: true, Timeout: popWait, Concurrent: true, UnorderedBatch: 1, WorkerName: "webhook",
 	}})
 	if parked == nil {
 		return popped, err
@@ -129,7 +129,7 @@ func (r *runner) reportPop(ctx context.Context, popped *deliver.Result, err erro
 	}
 	if popped != nil && len(popped.Damaged) > 0 {
 		d := popped.Damaged[0]
-		r.reportError(ctx, errorEntry{Error: fmt.Sprintf("cannot pop: partition %q is damaged at offset %d", d.Partition, d.Offset)})
+		r.reportError(ctx, errorEntry{Error: fmt.Sprintf("cannot pop: partition %q is damaged at offset %d", wire.UserName(d.Partition), d.Offset)})
 	}
 }
 
