@@ -235,7 +235,7 @@ func defaults() wire.PopDefaults {
 
 func TestPopQueries(t *testing.T) {
 	t.Parallel()
-	base := wire.PopQuery{Batch: 200, Partitions: 1, Timeout: 30 * time.Second, Group: "__QUEUE_MODE__", SubMode: "all"}
+	base := wire.PopQuery{UnorderedBatch: wire.SpreadUnordered, Batch: 200, Partitions: 1, Timeout: 30 * time.Second, Group: "__QUEUE_MODE__", SubMode: "all"}
 	with := func(change func(*wire.PopQuery)) wire.PopQuery {
 		q := base
 		change(&q)
@@ -254,6 +254,8 @@ func TestPopQueries(t *testing.T) {
 		"partitions=-1":                        with(func(q *wire.PopQuery) { q.Partitions, q.PartitionsGiven = 0, true }),
 		"leaseSeconds=-1":                      base,
 		"leaseSeconds=9":                       with(func(q *wire.PopQuery) { q.LeaseSeconds = 9 }),
+		"concurrent=true":                      with(func(q *wire.PopQuery) { q.Concurrent, q.UnorderedBatch = true, 1 }),
+		"unorderedBatch=5":                     with(func(q *wire.PopQuery) { q.UnorderedBatch = 5 }),
 		"autoAck=true&wait=true":               with(func(q *wire.PopQuery) { q.AutoAck, q.Wait = true, true }),
 		"timeout=0":                            with(func(q *wire.PopQuery) { q.Timeout = 0 }),
 		"timeout=1500":                         with(func(q *wire.PopQuery) { q.Timeout = 1500 * time.Millisecond }),

@@ -15,6 +15,7 @@ func simpleBodies() []string {
 		`{"items":[{"queue":"q","partition":"p","payload":{"a":[1,"é\n"]},"transactionId":"t"},{"payload":1,"queue":"q"}]}`,
 		`{"items":[{"headers":{"a":"b"},"queue":"q","payload":1},{"queue":"q","headers":{"a":"b"},"payload":1},{"queue":"q","payload":1},` +
 			`{"queue":"q","payload":1,"headers": { "é": "\"\n", "b": "" }},{"queue":"q","payload":1,"headers":null},{"queue":"q","payload":1,"headers":{}}]}`,
+		`{"items":[{"queue":"q","payload":1,"ordered":false},{"ordered": false,"queue":"q","payload":1},{"queue":"q","partition":"Default","payload":1,"ordered":true}]}`,
 		`{"items": [{"queue": "` + strings.Repeat("q", MaxQueueNameChars) + `", "partition": null, "payload": null}]}` + "\n",
 		`{"transactionId":"t","partitionId":"p","leaseId":"l","status":"failed","error":"no","consumerGroup":"g"}`,
 		`{"acknowledgments":[{"transactionId":"t","partitionId":"p","status":"ok","error":null,"offset":10},` +

@@ -142,7 +142,10 @@ func (b *fixture) check() {
 		if s.shares != nil {
 			active := 0
 			for _, share := range s.shares.byName {
-				require.Equal(b.t, share.head != none, share.index != none, "a share waits for its turn while it has a ready slot")
+				require.Equal(b.t, share.head != none && share.hold == nil, share.index != none, "a share waits for its turn while it can be served")
+				if share.hold != nil {
+					listed, holds = listed-int(share.ready), holds+1
+				}
 				lists, active = append(lists, share.readyList), active+int(share.slots)
 			}
 			require.Equal(b.t, count[ready]+count[wheel]+count[inflight], active)

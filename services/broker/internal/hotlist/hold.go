@@ -20,6 +20,9 @@ func (l *List) Hold(tenant uuid.UUID, queue, partition, group string, wait time.
 	}
 	if q := l.queue(tenant, queue); q != nil {
 		q.markGroup(partition, group, signal{kind: acked, wait: wait, now: l.now(), o: q.options()})
+		if r := q.find(group); r != nil && r.ready.Load() > 0 { // the place of the lease may have been all that its share waited for
+			r.wake()
+		}
 	}
 }
 

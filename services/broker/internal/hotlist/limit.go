@@ -164,8 +164,9 @@ func (s *slotSet) releaseShares() {
 	}
 }
 
-// releaseShares follows a change to the group, whose limits may be gone.
-func (r *ring) releaseShares() {
+// endHolds follows a change to the group, whose pause and limits may be gone.
+func (r *ring) endHolds() {
+	r.setPause(0)
 	r.set.mu.Lock()
 	defer r.set.mu.Unlock()
 	r.set.releaseShares()

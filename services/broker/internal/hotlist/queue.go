@@ -121,8 +121,7 @@ func (q *queue) requestRescan() {
 func (q *queue) requestRepair(group string) {
 	q.used.Store(true)
 	if r := q.find(group); r != nil {
-		r.setPause(0)
-		r.releaseShares()
+		r.endHolds()
 		r.rescan.requestRepair()
 		wakeup.Send(q.list.rescanKick)
 	}

@@ -121,7 +121,7 @@ func (l *List) Repair(ctx context.Context, tenant uuid.UUID, queue, group string
 	if r == nil {
 		return nil
 	}
-	r.setPause(0)
+	r.endHolds()
 	r.rescan.requestRepair()
 	return r.reseed(ctx)
 }

@@ -34,7 +34,7 @@ func TestSeekBodies(t *testing.T) {
 		`{"toEnd":1}`:                 "toEnd: a boolean is allowed here, got a number",
 		`{"toEnd":true,"toEnd":true}`: `key "toEnd" is given twice`,
 		`{"timestamp":{}}`:            "timestamp: a string is allowed here, got an object",
-		`{"other":{"toEnd":true}}`:    `unknown member "other"; the known ones are toEnd, timestamp, toStart, offset`,
+		`{"other":{"toEnd":true}}`:    `unknown member "other"; the known ones are toEnd, timestamp, toStart, offset, ordered`,
 		`{} {}`:                       "2 bytes follow the JSON object",
 	} {
 		_, _, err := admin.ReadSeek([]byte(body))
