@@ -17,6 +17,7 @@ type StoredMessage struct {
 	Queue         string    `json:"queue"`
 	Partition     string    `json:"partition"`
 	PartitionID   string    `json:"partitionId"`
+	Unordered     Unordered `json:"ordered,omitempty"`
 	TransactionID string    `json:"transactionId"`
 	Offset        int64     `json:"offset"`
 	CreatedAt     time.Time `json:"createdAt"`
@@ -90,10 +91,20 @@ func (c *Client) Messages(ctx context.Context, filter MessageFilter) iter.Seq2[S
 	return listOf[StoredMessage](ctx, c, "/api/v1/messages", query, "messages")
 }
 
-// PartitionMessages lists every retained message of a partition, newest first.
+// PartitionMessages lists every retained message of a partition, newest first. Of a partition with both kinds
+// of messages, it lists the ordered ones.
 func (c *Client) PartitionMessages(ctx context.Context, queue, partition string) iter.Seq2[StoredMessage, error] {
+	return c.partitionMessages(ctx, queue, partition, false)
+}
+
+// UnorderedPartitionMessages is [Client.PartitionMessages] for the unordered messages.
+func (c *Client) UnorderedPartitionMessages(ctx context.Context, queue, partition string) iter.Seq2[StoredMessage, error] {
+	return c.partitionMessages(ctx, queue, partition, true)
+}
+
+func (c *Client) partitionMessages(ctx context.Context, queue, partition string, unordered Unordered) iter.Seq2[StoredMessage, error] {
 	return func(yield func(StoredMessage, error) bool) {
-		query := pageQueryOf(payloadPageSize, "queue", queue, "partition", partition)
+		query := pageQueryOf(payloadPageSize, "queue", queue, "partition", partition, "ordered", unordered.parameter())
 		for {
 			var page struct {
 				Messages  []json.RawMessage `json:"messages"`
@@ -113,11 +124,20 @@ func (c *Client) Message(ctx context.Context, partitionID, transactionID string)
 	return callFor[StoredMessage](ctx, c, Request{Path: Path(messagePath, partitionID, transactionID)})
 }
 
-// MessageAt returns the message at an offset.
+// MessageAt returns the message at an offset. In a partition with both kinds of messages, that is the ordered one.
 func (c *Client) MessageAt(ctx context.Context, queue, partition string, offset int64) (StoredMessage, error) {
+	return c.messageAt(ctx, queue, partition, offset, false)
+}
+
+// UnorderedMessageAt is [Client.MessageAt] for the unordered messages.
+func (c *Client) UnorderedMessageAt(ctx context.Context, queue, partition string, offset int64) (StoredMessage, error) {
+	return c.messageAt(ctx, queue, partition, offset, true)
+}
+
+func (c *Client) messageAt(ctx context.Context, queue, partition string, offset int64, unordered Unordered) (StoredMessage, error) {
 	return callFor[StoredMessage](ctx, c, Request{
 		Path:  Path("/api/v1/partitions/messages/%s", strconv.FormatInt(offset, 10)),
-		Query: queryOf("queue", queue, "partition", partition),
+		Query: queryOf("queue", queue, "partition", partition, "ordered", unordered.parameter()),
 	})
 }
 

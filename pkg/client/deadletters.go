@@ -22,11 +22,12 @@ const (
 type DeadLetter struct {
 	Original
 	// ID identifies the dead letter, not the message.
-	ID            string `json:"id"`
-	Queue         string `json:"queue"`
-	Partition     string `json:"partition"`
-	PartitionID   string `json:"partitionId"`
-	TransactionID string `json:"transactionId"`
+	ID            string    `json:"id"`
+	Queue         string    `json:"queue"`
+	Partition     string    `json:"partition"`
+	PartitionID   string    `json:"partitionId"`
+	Unordered     Unordered `json:"ordered,omitempty"`
+	TransactionID string    `json:"transactionId"`
 	// Offset is nil if the message never reached its partition.
 	Offset       *int64            `json:"offset"`
 	Group        string            `json:"consumerGroup"`
@@ -97,9 +98,10 @@ func onlyGroup(only, all bool) (*bool, error) {
 type Replayed struct {
 	Original
 	// Result is moved, or duplicate if the destination already had the message.
-	Result    string `json:"result"`
-	Queue     string `json:"queue"`
-	Partition string `json:"partition"`
+	Result    string    `json:"result"`
+	Queue     string    `json:"queue"`
+	Partition string    `json:"partition"`
+	Unordered Unordered `json:"ordered,omitempty"`
 	// OnlyGroup is set if only the group of the dead letter receives it.
 	OnlyGroup bool `json:"onlyGroup"`
 	// As is the new message.

@@ -32,6 +32,7 @@ const (
 // Record is a message that was read by its offset. It has no lease and cannot be acknowledged.
 type Record struct {
 	Queue, Partition string
+	Unordered        Unordered `json:"ordered,omitempty"`
 	Offset           int64
 	TransactionID    string
 	Data             json.RawMessage
@@ -39,7 +40,7 @@ type Record struct {
 	CreatedAt        time.Time
 	// ReplayOf is set if the message is a replayed dead letter.
 	ReplayOf *ReplayOf `json:",omitempty"`
-	// These are as in a [Message]. A reader that stores its offset must store PartitionID with it.
+	// These are as in a [Message]. A reader that stores its offset must store PartitionID and Unordered with it.
 	ID, PartitionID, TraceID, ProducerSub string `json:",omitempty"`
 }
 
@@ -51,7 +52,9 @@ type FetchEntry struct {
 	Queue string `json:"queue"`
 	// Partition defaults to DefaultPartition. One that does not exist yet reads as empty.
 	Partition string `json:"partition,omitempty"`
-	Offset    int64  `json:"offset"`
+	// Unordered selects the partition's unordered messages.
+	Unordered Unordered `json:"ordered,omitempty"`
+	Offset    int64     `json:"offset"`
 	// PartitionID is that of the result or record from which Offset was taken. If that partition was
 	// removed since, the entry fails with [ErrPartitionReplaced].
 	PartitionID string `json:"partitionId,omitempty"`
@@ -68,6 +71,8 @@ type FetchResult struct {
 	LogStart, HighWatermark int64
 	// PartitionID is empty while the partition does not exist.
 	PartitionID string
+	// Unordered says which of the partition's logs was read.
+	Unordered Unordered
 	// Err is a [*FetchError] if the entry could not be read.
 	Err error
 }
@@ -100,6 +105,7 @@ func (e *FetchError) Is(target error) bool {
 // fetchedEntry is a result as the API sends it.
 type fetchedEntry struct {
 	Queue, Partition, PartitionID, Error, Detail string
+	Unordered                                    Unordered `json:"ordered"`
 	LogStartOffset, HighWatermark                int64
 	Records                                      []struct {
 		Offset        int64
@@ -114,13 +120,13 @@ type fetchedEntry struct {
 }
 
 func (e fetchedEntry) result(offset int64) FetchResult {
-	result := FetchResult{LogStart: e.LogStartOffset, HighWatermark: e.HighWatermark, PartitionID: e.PartitionID}
+	result := FetchResult{LogStart: e.LogStartOffset, HighWatermark: e.HighWatermark, PartitionID: e.PartitionID, Unordered: e.Unordered}
 	if e.Error != "" {
 		result.Err = &FetchError{Queue: e.Queue, Partition: e.Partition, Offset: offset, Code: e.Error, Detail: e.Detail}
 	}
 	for _, r := range e.Records {
 		result.Records = append(result.Records, &Record{
-			Queue: e.Queue, Partition: e.Partition, PartitionID: e.PartitionID, Offset: r.Offset, TransactionID: r.TransactionID,
+			Queue: e.Queue, Partition: e.Partition, PartitionID: e.PartitionID, Unordered: e.Unordered, Offset: r.Offset, TransactionID: r.TransactionID,
 			Data: r.Payload, Headers: r.Headers, CreatedAt: r.TS, ReplayOf: r.ReplayOf, ID: r.ID, TraceID: r.TraceID, ProducerSub: r.ProducerSub,
 		})
 	}

@@ -13,8 +13,9 @@ const writeTimeLag = 2 * time.Second
 
 // ChangedPartition is a partition with the offsets that it stores.
 type ChangedPartition struct {
-	ID   string `json:"id"`
-	Name string `json:"name"`
+	ID        string    `json:"id"`
+	Name      string    `json:"name"`
+	Unordered Unordered `json:"ordered,omitempty"`
 	// LogStart is the first stored offset and LastOffset the last. If there is none, LogStart is higher.
 	LogStart   int64 `json:"logStart"`
 	LastOffset int64 `json:"lastOffset"`

@@ -45,8 +45,10 @@ type Group struct {
 	Consumers string `json:"consumers"`
 	// LastPollAt is zero if the group has not polled for a week.
 	LastPollAt time.Time `json:"lastPollAt"`
-	// Limits are zero if the group has no rate limits.
+	// Limits are zero if the group has no limits.
 	Limits Limits `json:"limits,omitzero"`
+	// Running counts the messages that count against [Limits.MaxRunning] now. It is 0 without that limit.
+	Running int `json:"running,omitempty"`
 }
 
 // GroupFilter selects and orders groups. The zero value lists all, the worst first.
@@ -84,6 +86,11 @@ type Cursor struct {
 	Group       string `json:"consumerGroup"`
 	Partition   string `json:"partition"`
 	PartitionID string `json:"partitionId"`
+	// With Unordered, LeasedMessages and HeldMessages count the messages that are leased, and that wait for a retry or are
+	// halted. The other fields then describe the message that most needs attention, and NextOffset is only a lower bound.
+	Unordered      Unordered `json:"ordered,omitempty"`
+	LeasedMessages int64     `json:"leasedMessages,omitempty"`
+	HeldMessages   int64     `json:"heldMessages,omitempty"`
 	// State is the first that applies of halted, paused, waiting, leased, pending and caught_up.
 	State string `json:"state"`
 	// NextOffset is the first unacknowledged message, Pending counts from there on, and Lag is its age.
@@ -150,10 +157,11 @@ const MaxLagging = 1000
 // LaggingPartition is a partition in which a group is behind.
 type LaggingPartition struct {
 	Original
-	Group       string `json:"consumer_group"`
-	Queue       string `json:"queue_name"`
-	Partition   string `json:"partition_name"`
-	PartitionID string `json:"partition_id"`
+	Group       string    `json:"consumer_group"`
+	Queue       string    `json:"queue_name"`
+	Partition   string    `json:"partition_name"`
+	PartitionID string    `json:"partition_id"`
+	Unordered   Unordered `json:"ordered,omitempty"`
 	// Pending counts the unacknowledged messages. Lag is the age of the oldest, written at OldestAt.
 	Pending  int64     `json:"offset_lag"`
 	Lag      Seconds   `json:"time_lag_seconds"`
@@ -201,6 +209,8 @@ type Scope struct {
 	Queue, Group string
 	// Partition limits the call to one partition.
 	Partition string
+	// Unordered says that the offset of a seek or a skip is that of an unordered message. All else applies to both kinds.
+	Unordered Unordered
 }
 
 // post returns the request for an action on the scope.

@@ -2,16 +2,44 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"iter"
 	"time"
 )
 
-// Partition is a partition with its live counts.
+// Unordered is true for messages that were sent without order. A partition keeps them in a second log, which has its
+// own id and offsets, so a list can have a name twice. A call that takes an offset means the ordered log, unless
+// Unordered is set or the partition has no such log.
+//
+// In JSON it is the member "ordered", and so has the opposite value.
+type Unordered bool
+
+// MarshalJSON implements [json.Marshaler].
+func (u Unordered) MarshalJSON() ([]byte, error) { return json.Marshal(!bool(u)) }
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (u *Unordered) UnmarshalJSON(data []byte) error {
+	ordered := true
+	err := json.Unmarshal(data, &ordered)
+	*u = Unordered(!ordered)
+	return err
+}
+
+// parameter returns the value of the query parameter "ordered", which is empty for the default.
+func (u Unordered) parameter() string {
+	if u {
+		return "false"
+	}
+	return ""
+}
+
+// Partition is one log of a partition, with its live counts.
 type Partition struct {
 	Original
 	ID          string    `json:"id"`
 	Name        string    `json:"name"`
 	Queue       string    `json:"queue"`
+	Unordered   Unordered `json:"ordered,omitempty"`
 	CreatedAt   time.Time `json:"createdAt"`
 	LastWriteAt time.Time `json:"lastWriteAt"`
 	// FirstOffset is the first retained message, and is above LastOffset if there is none.
@@ -45,6 +73,16 @@ func (c *Client) Partitions(ctx context.Context, filter PartitionFilter) iter.Se
 }
 
 // Partition returns a partition with the position of each group, or an error that matches [ErrNotFound].
+// Of a partition with both kinds of messages, it describes the ordered ones.
 func (c *Client) Partition(ctx context.Context, queue, name string) (Partition, error) {
-	return callFor[Partition](ctx, c, Request{Path: Path(queuePath+"/partitions/%s", queue, name)})
+	return c.partition(ctx, queue, name, false)
+}
+
+// UnorderedPartition is [Client.Partition] for the unordered messages.
+func (c *Client) UnorderedPartition(ctx context.Context, queue, name string) (Partition, error) {
+	return c.partition(ctx, queue, name, true)
+}
+
+func (c *Client) partition(ctx context.Context, queue, name string, unordered Unordered) (Partition, error) {
+	return callFor[Partition](ctx, c, Request{Path: Path(queuePath+"/partitions/%s", queue, name), Query: queryOf("ordered", unordered.parameter())})
 }

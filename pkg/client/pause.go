@@ -71,18 +71,24 @@ type Skipped struct {
 // Skip dead-letters the message at the head of a partition, so that the group continues with the next.
 // Take the offset from [StuckPartition.Offset] or [Cursor.SkipOffset]. If another message is at the
 // head, nothing is skipped and the error has the status 409, so a repeated call cannot skip a second one.
+// For an unordered message, set [Scope.Unordered].
 func (c *Client) Skip(ctx context.Context, scope Scope, offset int64) (Skipped, error) {
 	if scope.Partition == "" {
 		return Skipped{}, invalid("a skip needs a partition")
 	}
-	return callFor[Skipped](ctx, c, scope.post("skip", map[string]int64{"offset": offset}))
+	return callFor[Skipped](ctx, c, scope.post("skip", struct {
+		Offset    int64     `json:"offset"`
+		Unordered Unordered `json:"ordered,omitempty"`
+	}{offset, scope.Unordered}))
 }
 
-// StuckPartition is a partition in which a group makes no progress at present.
+// StuckPartition is a partition in which a group makes no progress at present. With Unordered, it is one
+// message, which holds up no other; a partition can have many of those.
 type StuckPartition struct {
 	Original
-	Partition   string `json:"partition"`
-	PartitionID string `json:"partitionId"`
+	Partition   string    `json:"partition"`
+	PartitionID string    `json:"partitionId"`
+	Unordered   Unordered `json:"ordered,omitempty"`
 	// State is the first that applies of halted, paused, waiting, expiring and running. The last two mean that the
 	// lease keeps expiring, or that a handler has outlasted it. LastError then says what to do.
 	State string `json:"state"`

@@ -29,13 +29,14 @@ type ScheduleSet struct {
 // Schedule is a stored schedule.
 type Schedule struct {
 	Original
-	Queue     string `json:"queue"`
-	Key       string `json:"key"`
-	Cron      string `json:"cron"`
-	Timezone  string `json:"timezone"`
-	EveryMs   int64  `json:"everyMs"`
-	Partition string `json:"partition"`
-	Paused    bool   `json:"paused"`
+	Queue     string    `json:"queue"`
+	Key       string    `json:"key"`
+	Cron      string    `json:"cron"`
+	Timezone  string    `json:"timezone"`
+	EveryMs   int64     `json:"everyMs"`
+	Partition string    `json:"partition"`
+	Unordered Unordered `json:"ordered,omitempty"`
+	Paused    bool      `json:"paused"`
 	// Payload and Headers are nil in a list.
 	Payload json.RawMessage   `json:"payload"`
 	Headers map[string]string `json:"headers"`
@@ -70,6 +71,7 @@ func (c *Client) SetSchedule(ctx context.Context, s ScheduleSet) (Schedule, erro
 
 func (c *Client) putSchedule(ctx context.Context, s Schedule) (Schedule, error) {
 	members := map[string]any{"partition": s.Partition, "paused": s.Paused}
+	setIfGiven(members, "ordered", s.Unordered)
 	setIfGiven(members, "cron", s.Cron)
 	setIfGiven(members, "timezone", s.Timezone)
 	setIfGiven(members, "everyMs", s.EveryMs)

@@ -20,7 +20,8 @@ func ToEnd() SeekTarget { return SeekTarget{"toEnd", true} }
 // ToTime targets the first message that was pushed at or after t.
 func ToTime(t time.Time) SeekTarget { return SeekTarget{"timestamp", t.UTC().Format(time.RFC3339Nano)} }
 
-// ToOffset targets one message, which must be retained or the next to be pushed. It needs a partition.
+// ToOffset targets one message, which must be retained or the next to be pushed. It needs a partition,
+// and [Scope.Unordered] for an unordered message.
 func ToOffset(offset int64) SeekTarget { return SeekTarget{"offset", offset} }
 
 // Sought is the result of [Client.Seek].
@@ -70,7 +71,11 @@ func seekCall[T any](ctx context.Context, c *Client, scope Scope, target SeekTar
 	if preview {
 		action = "seek-preview"
 	}
-	request := scope.post(action, map[string]any{target.member: target.value})
+	body := map[string]any{target.member: target.value}
+	if scope.Unordered && target.member == "offset" {
+		body["ordered"] = false
+	}
+	request := scope.post(action, body)
 	request.Wait, request.Idempotent = bulkWait, preview
 	return callFor[T](ctx, c, request)
 }

@@ -142,6 +142,7 @@ type Timer struct {
 	Queue         string            `json:"queue"`
 	Key           string            `json:"timerKey"`
 	Partition     string            `json:"partition"`
+	Unordered     Unordered         `json:"ordered,omitempty"`
 	TransactionID string            `json:"txn"`
 	MessageID     string            `json:"messageId"`
 	DeliverAt     time.Time         `json:"deliverAt"`

@@ -37,6 +37,8 @@ type WaitOptions struct {
 	// Partition limits the wait to all that it holds now, and with Offset to one message.
 	Partition string
 	Offset    *int64
+	// Unordered says that Offset is that of an unordered message.
+	Unordered Unordered
 	// Timeout is how long to wait, and zero means [DefaultWaitTimeout]. With a negative one, the call returns the present state.
 	Timeout time.Duration
 }
@@ -47,13 +49,14 @@ type WaitOptions struct {
 func (c *Client) Wait(ctx context.Context, queue, group string, o WaitOptions) (WaitState, error) {
 	deadline := time.Now().Add(max(cmp.Or(o.Timeout, DefaultWaitTimeout), 0))
 	body := struct {
-		Partition   string `json:"partition,omitempty"`
-		PartitionID string `json:"partitionId,omitempty"`
-		Offset      *int64 `json:"offset,omitempty"`
-		Timeout     int64  `json:"timeout"`
+		Partition   string    `json:"partition,omitempty"`
+		PartitionID string    `json:"partitionId,omitempty"`
+		Offset      *int64    `json:"offset,omitempty"`
+		Unordered   Unordered `json:"ordered,omitempty"`
+		Timeout     int64     `json:"timeout"`
 		// Resume keeps later pushes from prolonging the wait.
 		Resume string `json:"resume,omitempty"`
-	}{Partition: o.Partition, Offset: o.Offset}
+	}{Partition: o.Partition, Offset: o.Offset, Unordered: o.Unordered && o.Offset != nil}
 	switch m := o.Message; {
 	case m == nil:
 	case o.Partition != "" || o.Offset != nil:
