@@ -114,6 +114,11 @@ var aims = []struct {
 	{rowSQSBlocked, throughput, rowSQSFIFO, queen, atLeast(0.8)},
 	{rowWorkerTS, throughput, rowWorkerGo, queen, atLeast(0.5)},
 	{rowWorkerTS, throughput, rowWorkerTS, pgBoss, atLeast(2)},
+	{rowJobs, throughput, rowJobs, river, atLeast(2)},
+	{rowJobsSingle, throughput, rowJobsSingle, river, atLeast(2)},
+	{rowJobsTS, throughput, rowJobsTS, pgBoss, atLeast(2)},
+	{rowJobsTSSingle, throughput, rowJobsTSSingle, pgBoss, atLeast(2)},
+	{rowJobsFailing, throughput, rowJobs, queen, atLeast(0.7)},
 	{rowWorkerPy, throughput, rowWorkerGo, queen, atLeast(0.2)},
 	{rowWorkerPyAsync, throughput, rowWorkerGo, queen, atLeast(0.2)},
 }

@@ -180,7 +180,7 @@ func (r *report) measure(ctx context.Context, sys system.System, s step) measure
 	m.Offered = s.Load.Rate
 	err := sys.Run(ctx, s.Load, func(in *system.Instance) error {
 		run := workload.Run{Load: s.Load, Queue: in.Queue, Servers: in.Servers, Ordered: sys.Ordered, Warmup: o.warmup, Duration: o.duration}
-		if system.Unordered(s.Load.Feature) {
+		if s.Load.Unordered || system.Unordered(s.Load.Feature) {
 			run.Ordered = false
 		}
 		if s.Load.AutoAck {

@@ -86,7 +86,8 @@ var tables = []struct {
 }{
 	{"queues", queueRows}, {tableConditions, conditionRows},
 	{"broker", brokerRows}, {"retention", retentionRows}, {"timers", timerRows}, {"kv", keyRows}, {"admin", adminRows},
-	{tableWebhooks, webhookRows}, {tableSQS, sqsRows}, {tableWorkers, workerRows}, {tableCalls, callRows}, {tableScaling, scalingRows},
+	{tableWebhooks, webhookRows}, {tableSQS, sqsRows}, {tableWorkers, workerRows}, {tableJobs, jobRows},
+	{tableCalls, callRows}, {tableScaling, scalingRows},
 }
 
 // allRows returns the rows in the order in which they run.

@@ -5,6 +5,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -18,7 +19,10 @@ import (
 const (
 	flushInterval = 10 * time.Millisecond
 	bufferSize    = 1 << 20 // more than the handlers write between two flushes
+	failEvery     = 50
 )
+
+var errFirstAttempt = errors.New("the first attempt fails")
 
 type payload struct {
 	M string `json:"m"`
@@ -43,10 +47,14 @@ func run(ctx context.Context, socket, url, queue, group string) error {
 	if err != nil {
 		return err
 	}
+	failing := os.Getenv("FAILING") == "true"
 	var mu sync.Mutex // protects handled
 	handled := bufio.NewWriterSize(driver, bufferSize)
 	fmt.Fprintf(handled, "{\"version\":%q}\n", runtime.Version())
 	consumer, err := client.NewConsumer(c, client.ConsumerConfig{Queue: queue, Group: group}, func(_ context.Context, d *client.Delivery[payload]) error {
+		if failing && d.Offset%failEvery == 0 && d.Attempt <= 1 {
+			return errFirstAttempt
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		_, _ = handled.WriteString(d.Value.M) // the next write returns the same error

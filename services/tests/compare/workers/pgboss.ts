@@ -1,4 +1,4 @@
-// A worker on pg-boss with strict order per key. Repeat the tuning of its settings when you change the load or the version.
+// A worker on pg-boss, with strict order per key unless the load is unordered. Repeat the tuning of its settings when you change the load or the version.
 
 import { createRequire } from "node:module";
 import { PgBoss } from "pg-boss";
@@ -7,7 +7,8 @@ import { type Payload, queue, report, url } from "./driver.js";
 // Without a listener for "error", a failure ends the process, and with it the measurement.
 const boss = new PgBoss({ connectionString: url, useListenNotify: true });
 await boss.start();
-await boss.createQueue(queue, { policy: "key_strict_fifo", notify: true });
+const unordered = process.env["UNORDERED"] === "true";
+await boss.createQueue(queue, { policy: unordered ? "standard" : "key_strict_fifo", notify: true });
 
 // The load generator runs the statement of insert() itself, so that this process only consumes, like Queen's workers.
 let insert = "";
@@ -22,7 +23,7 @@ const handled = report({ version: `${version}, Node.js ${process.versions.node}`
 await boss.work<Payload>(
   queue,
   {
-    // Each fetch reads all waiting jobs to find the first of each key, so small batches are slower.
+    // With keys, each fetch reads all waiting jobs to find the first of each key, so small batches are slower.
     batchSize: 5000,
     // A second fetch at the same time raises PostgreSQL's time per job, and not the throughput.
     localConcurrency: 1,

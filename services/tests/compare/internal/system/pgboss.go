@@ -41,7 +41,7 @@ func (i Installer) node(ctx context.Context) string {
 	return installed
 }
 
-// PGBoss returns pg-boss with the policy key_strict_fifo, whose keys are the partitions.
+// PGBoss returns pg-boss with the policy key_strict_fifo, whose keys are the partitions, or with the standard one for an unordered load.
 func (w Workers) PGBoss(ctx context.Context) (System, error) {
 	node, err := w.node()
 	if err != nil {
@@ -87,6 +87,9 @@ func (q *pgBossQueue) Push(ctx context.Context, first int, payloads [][]byte) er
 // jobs returns the parameter of an insert into the partitions from first on.
 func (q *pgBossQueue) jobs(first int, payloads [][]byte) string {
 	return "[" + joined(len(payloads), func(i int) string {
+		if q.load.Unordered {
+			return `{"data":` + string(payloads[i]) + "}"
+		}
 		return `{"singletonKey":"` + partitionName((first+i)%q.load.Partitions) + `","data":` + string(payloads[i]) + "}"
 	}) + "]"
 }

@@ -162,13 +162,17 @@ func (p *queenProducer) push(ctx context.Context, payloads [][]byte, partition f
 	b := append(p.request[:0], `{"items":[`...)
 	for i, payload := range payloads {
 		b = append(append(b, `{"queue":"`...), p.client.queueOf(partition(i))...)
-		b = append(b, `","partition":"`+partitionPrefix...)
-		b = strconv.AppendInt(b, int64(partition(i)), 10)
+		if !p.client.load.Unordered {
+			b = strconv.AppendInt(append(b, `","partition":"`+partitionPrefix...), int64(partition(i)), 10)
+		}
 		if !p.client.load.NoIDs {
 			b = appendID(append(b, `","transactionId":"`...), id-int64(i))
 		}
 		b = append(b, `","payload":`...)
-		b = append(append(b, payload...), "},"...)
+		if b = append(b, payload...); p.client.load.Unordered {
+			b = append(b, `,"ordered":false`...)
+		}
+		b = append(b, "},"...)
 	}
 	p.request = append(b[:len(b)-1], "]}"...)
 	if err := p.client.call(ctx, http.MethodPost, "/api/v1/push", p.request, &p.response); err != nil {

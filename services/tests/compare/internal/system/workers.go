@@ -33,7 +33,7 @@ const workersDir = "services/tests/compare/workers"
 
 // Workers builds and starts programs that consume in a process of their own.
 //
-// A worker gets the arguments SOCKET URL QUEUE GROUP. It connects to the Unix socket and writes a greeting as
+// A worker gets the arguments SOCKET URL QUEUE GROUP, and the variables UNORDERED and FAILING of its load. It connects to the Unix socket and writes a greeting as
 // one line of JSON. It then writes a line with the member m of each payload, in the order of its handler's calls.
 type Workers struct {
 	// Each of these builds at its first call, so that a run needs only the tools of its rows.
@@ -140,7 +140,8 @@ func (in *Instance) startWorker(ctx context.Context, command []string, url strin
 	if err != nil {
 		return nil, err
 	}
-	p, err := process.Start("worker", command[0], []string{"PATH=" + os.Getenv("PATH")}, log, slices.Concat(command[1:], []string{socket, url, queueName, groupName})...)
+	env := []string{"PATH=" + os.Getenv("PATH"), fmt.Sprint("UNORDERED=", in.load.Unordered), fmt.Sprint("FAILING=", in.load.Failing)}
+	p, err := process.Start("worker", command[0], env, log, slices.Concat(command[1:], []string{socket, url, queueName, groupName})...)
 	if err != nil {
 		return nil, err
 	}

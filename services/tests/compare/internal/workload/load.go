@@ -31,8 +31,10 @@ type Load struct {
 	Hot      int           `json:"hot,omitempty"`        // with Quiet, the partitions of the first queue that get the other pushes
 	Snapshot bool          `json:"snapshot,omitempty"`   // a transaction that began before the load keeps its snapshot
 
-	Worker   string `json:"worker,omitempty"`   // the program that consumes, if the driver does not
-	Messages int    `json:"messages,omitempty"` // if set, the run follows the worker's memory until this many are delivered
+	Worker    string `json:"worker,omitempty"`    // the program that consumes, if the driver does not
+	Unordered bool   `json:"unordered,omitempty"` // the messages are jobs without a key, and Partitions only numbers them
+	Failing   bool   `json:"failing,omitempty"`   // the Go worker fails the first attempt of one message in fifty
+	Messages  int    `json:"messages,omitempty"`  // if set, the run follows the worker's memory until this many are delivered
 
 	// Only Queen uses the remaining fields, apart from Spread.
 	Brokers       int  `json:"brokers"`
