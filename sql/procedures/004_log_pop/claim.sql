@@ -319,6 +319,7 @@ BEGIN
                 FROM queen.log_claim_start_v1(p_queue, v_pid, COALESCE(u_giver, v_pid), r_last_offset, p_group, p_auto_ack,
                     p_conflate AND u_giver IS NULL, p_asked, p_skip_window, v_now);
                 EXIT WHEN v_action IS DISTINCT FROM 'updated';
+                v_cursor := (SELECT n.r_row FROM queen.log_cursor_row_v1(v_pid, p_group) AS n);
             END LOOP;
             IF v_action = 'given up' THEN
                 v_given_up := v_given_up || COALESCE(u_giver, v_pid);

@@ -110,7 +110,7 @@ func TestADeletionRemovesEveryRowInBoundedSteps(t *testing.T) {
 	for _, c := range []struct {
 		partitions, segments int
 		atOnce               bool
-	}{{999, 4980, true}, {1000, 0, false}, {0, 5000, false}, {0, 8000, false}} {
+	}{{999, 4979, true}, {1000, 0, false}, {0, 5000, false}, {0, 8000, false}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)

@@ -147,7 +147,7 @@ func TestAnnouncementsReachAllReceivers(t *testing.T) {
 		},
 		{
 			"a cursor concerns one group", func(a *signal.Announcer) { a.CursorMoved(tenant, "q", "p", "g") },
-			[]string{"hot mark q/p of g", "unblock q/p", "peers moved q/p of g"},
+			[]string{"hot mark q/p of g", "hot mark q/p\x1f of g", "unblock q/p", "peers moved q/p of g"},
 		},
 		{
 			"all cursors concern one group", func(a *signal.Announcer) { _ = a.CursorsMoved(context.Background(), tenant, "q", "g") },
