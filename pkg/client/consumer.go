@@ -26,8 +26,8 @@ const (
 var ErrConflation = errors.New("the broker does not support conflation; upgrade it")
 
 // Consumer calls a [Handler] or a [BatchHandler] for the messages of a queue: partitions in parallel, and
-// each in order. It renews its leases, and waits out any outage of the brokers or the database. Delivery
-// is at least once.
+// each in order. Unordered messages run in parallel also within a partition. It renews its leases, and waits out any
+// outage of the brokers or the database. Delivery is at least once.
 type Consumer struct {
 	client  *Client
 	options PopOptions
@@ -60,6 +60,7 @@ type Consumer struct {
 	probation atomic.Int64
 	// rateLimited reports that the last messages counted against a rate limit.
 	rateLimited atomic.Bool
+	ranges      rangeSizer
 	// unchecked reports that the last check of leases was rejected.
 	unchecked atomic.Bool
 	// gate lets a suspect run alone in its queue, and crashes in the process. isolating is the time that this has taken so far.
@@ -73,9 +74,9 @@ type Consumer struct {
 	started atomic.Bool
 	done    chan struct{}
 
-	mu     sync.Mutex          // protects claims and err
-	claims map[string][]*claim // the unfinished claims of each partition id, oldest first
-	err    error               // what ended the consumer
+	mu     sync.Mutex            // protects claims and err
+	claims map[claimKey][]*claim // the unfinished claims, oldest first
+	err    error                 // what ended the consumer
 }
 
 // NewConsumer checks the configuration and returns a consumer, which [Consumer.Run] starts. With
@@ -107,7 +108,7 @@ func newConsumer(c *Client, config ConsumerConfig, noHandler bool, handle Messag
 		client: c, options: options, config: config, gate: newGate(), crashes: thisProcess, handle: wrap(config.Middleware, handle),
 		log:          c.log.With("queue", config.Queue, "group", config.Group),
 		handlerSlots: make(chan struct{}, config.Concurrency), ackSlots: make(chan struct{}, maxAckRequests),
-		busy: make(chan struct{}), done: make(chan struct{}), claims: map[string][]*claim{}, stopSteps: newStopSteps(),
+		busy: make(chan struct{}), done: make(chan struct{}), claims: map[claimKey][]*claim{}, stopSteps: newStopSteps(),
 	}
 	if config.Backoff == nil {
 		consumer.config.Backoff = ExponentialBackoff(firstSafeBackoff, maxSafeBackoff)

@@ -103,6 +103,7 @@ func (at claimPosition) noteSQLAck(earlier *Message) {
 		call.inSQL = nil
 	}
 	call.inSQL = append(call.inSQL, at.index)
+	at.claim.ackedInSQL.Store(true)
 	call.record(at.index, true, false)
 }
 
@@ -168,7 +169,8 @@ func (p *claim) delivered(index int) *Message {
 func (c *Client) requireCommitted(ctx context.Context, m *Message) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
 	defer cancel()
-	state, err := c.Wait(ctx, m.Queue, cmp.Or(m.Group, QueueModeGroup), WaitOptions{Partition: m.Partition, Offset: &m.Offset, Timeout: -1})
+	options := WaitOptions{Partition: m.Partition, Offset: &m.Offset, Unordered: m.Unordered, Timeout: -1}
+	state, err := c.Wait(ctx, m.Queue, cmp.Or(m.Group, QueueModeGroup), options)
 	switch {
 	case err != nil:
 		return RetryAfter(0, fmt.Errorf("check whether the handler's own ack has committed: %w", err))
@@ -236,6 +238,9 @@ func (c *Consumer) callHandler(p *claim) *handlerCall {
 	// A message that has failed before would probably fail its batch again.
 	if c.batches && !p.singly && p.messages[call.first].Attempt <= 1 {
 		call.end = len(p.messages)
+	}
+	if call.end = p.cut.begin(call.end); call.end <= call.first {
+		return nil
 	}
 	// A handler that has acknowledged the previous message itself may hold the cursor in its transaction.
 	call.progressDue = p.completed > p.written && p.latest.Load().own.Load() == nil

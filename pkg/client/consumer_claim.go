@@ -14,7 +14,7 @@ const progressInterval = time.Second
 // the number has doubled, so that a long batch stays cheap and each crash still halves what is repeated.
 const singleAcks = 16
 
-// claim is the messages of one partition under one lease.
+// claim is the messages of one partition, or one range of unordered messages, under one lease.
 type claim struct {
 	lease       *lease
 	partitionID string
@@ -31,6 +31,9 @@ type claim struct {
 	counts atomic.Bool
 	// latest is the last call of the handler, or nil before the first.
 	latest atomic.Pointer[handlerCall]
+	// ackedInSQL is set when a handler has called AckTx.
+	ackedInSQL atomic.Bool
+	cut        rangeCut
 
 	// The rest belongs to the goroutine that serves the claim.
 	completed  int // messages[:completed] need no handler any more
@@ -51,7 +54,27 @@ type claim struct {
 
 // redelivered reports whether the claim may have ended in a crash before. Its progress is then written before later
 // handlers begin, because one of them may end every process that runs it.
-func (p *claim) redelivered() bool { return p.messages[0].DeliveryAttempt > 1 }
+func (p *claim) redelivered() bool {
+	m := p.messages[0]
+	if m.Unordered { // It returns alone after a failure, so its attempts account for the deliveries that ended without a crash.
+		return m.Suspect || m.DeliveryAttempt > m.Attempt
+	}
+	return m.DeliveryAttempt > 1
+}
+
+// claimKey is the same for two claims if the later one shows that the lease of the earlier has ended.
+type claimKey struct {
+	partitionID string
+	// first is the offset of a range, whose id the broker uses again as soon as a handler's own ack has finished it.
+	first int64
+}
+
+func (p *claim) key() claimKey {
+	if m := p.messages[0]; m.Unordered {
+		return claimKey{p.partitionID, m.Offset}
+	}
+	return claimKey{partitionID: p.partitionID}
+}
 
 // lose ends a claim whose lease has ended, and reports whether that cancelled it. A handler's own
 // ack may be what ended the lease, so such a handler is not cancelled.
@@ -86,13 +109,18 @@ func (p *claim) endWith(next Ack) []Ack {
 }
 
 // handBack returns the acks that release the remaining messages without using a retry.
-func (p *claim) handBack() []Ack { return p.endWith(p.messages[p.completed].Ack(AckRetry)) }
+func (p *claim) handBack() []Ack {
+	if p.cut.gaveAway(p.completed) {
+		return p.afterProgress()
+	}
+	return p.endWith(p.messages[p.completed].Ack(AckRetry))
+}
 
 // process handles the messages in order until one is not completed, and returns the acks that end
 // the claim. It sends acks only between handlers, so it never waits for a handler's transaction.
 func (c *Consumer) process(p *claim) []Ack {
 	p.sliceBegan, p.writtenAt = time.Now(), time.Now()
-	p.singly = c.batches && p.lease.rateLimited && p.redelivered() // see settle
+	p.singly = c.batches && p.lease.rateLimited && p.messages[0].DeliveryAttempt > 1 // see settle
 	for p.completed < len(p.messages) {
 		if p.late {
 			return p.handBack()

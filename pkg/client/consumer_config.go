@@ -32,13 +32,14 @@ type ConsumerConfig struct {
 	// exists without conflation, the consumer logs a warning and gets every message.
 	Conflation bool
 
-	// Concurrency is the most handlers that run at once, each on another partition. The default is
-	// DefaultConsumerConcurrency.
+	// Concurrency is the most handlers that run at once, each on another partition or an unordered message. The
+	// default is DefaultConsumerConcurrency.
 	Concurrency int
 	// Batch is the most messages of one pop. The default is DefaultConsumerBatch.
 	Batch int
 	// Partitions is the most partitions of one pop. The default is DefaultConsumerPartitions, or
-	// Concurrency if that is smaller. Those that get no handler within a second are handed back.
+	// Concurrency if that is smaller, and more for unordered messages if there are many handlers.
+	// Those that get no handler within a second are handed back.
 	Partitions int
 	// Lease is how long the partitions of a consumer that has crashed stay blocked. It replaces the
 	// queue's leaseTime and is rounded up to seconds. It does not limit a handler, because the

@@ -10,8 +10,12 @@ import (
 	"time"
 )
 
-// ackLinger is how long the acks of a finished partition wait for the other partitions of their pop.
-const ackLinger = 5 * time.Millisecond
+// ackLinger is how long the acks of a finished partition wait for the other partitions of their pop. Under a limit
+// they wait for limitedAckLinger, because a message counts as running until its ack.
+const (
+	ackLinger        = 5 * time.Millisecond
+	limitedAckLinger = 500 * time.Microsecond
+)
 
 // lease is the partitions of one pop, which are renewed together.
 type lease struct {
@@ -34,6 +38,8 @@ type lease struct {
 type claimResult struct {
 	acks    []Ack
 	written func()
+	// freed has its lease if an ack in SQL may have freed a place of a limit. The broker learns of that from a check.
+	freed []partitionLease
 }
 
 // leaseKey is the key of the *lease in the context of its handlers.
@@ -65,10 +71,15 @@ func (c *Consumer) keep(ctx context.Context, l *lease) {
 	renewing, stopRenewing := context.WithCancel(ctx)
 	defer stopRenewing()
 	c.writing.Go(func() { c.renew(renewing, l) })
+	c.writing.Go(func() { c.shortenRanges(renewing, l) })
+	wait := ackLinger
+	if l.rateLimited {
+		wait = limitedAckLinger
+	}
 	for open := len(l.claims); open > 0; {
 		results := []claimResult{<-l.results}
 		open--
-		for linger := time.After(ackLinger); open > 0 && linger != nil; {
+		for linger := time.After(wait); open > 0 && linger != nil; {
 			select {
 			case more := <-l.results:
 				results = append(results, more)
@@ -79,12 +90,16 @@ func (c *Consumer) keep(ctx context.Context, l *lease) {
 		}
 		c.writing.Go(func() {
 			var acks []Ack
+			var freed []partitionLease
 			for _, result := range results {
+				freed = append(freed, result.freed...)
 				if acks = append(acks, result.acks...); result.written != nil {
 					defer result.written() //nolint:gocritic // All wait for the same request.
 				}
 			}
-			c.write(ctx, l, acks, false)
+			if c.write(ctx, l, acks, false); len(freed) > 0 {
+				_, _ = c.leaseStates(ctx, checkPath, freed) // Without it, the places are free within a second.
+			}
 		})
 	}
 }

@@ -14,7 +14,7 @@ const minEmptyPop = 250 * time.Millisecond
 func (c *Consumer) poll(run contexts, first bool) {
 	found, failures := false, 0
 	for {
-		if !first && (!found || c.probation.Load() > 0) {
+		if !first && (!found || c.pollsAlone()) {
 			select {
 			case <-c.busy:
 			case <-c.stopping.Done():
@@ -49,6 +49,12 @@ func (c *Consumer) poll(run contexts, first bool) {
 			c.backOff(run.pops, "pop", failures, err)
 		}
 	}
+}
+
+// pollsAlone reports whether only the first poller may pop, because several would each ask for all free handlers. Under
+// a limit, an unordered message that waits for one keeps another worker from running it.
+func (c *Consumer) pollsAlone() bool {
+	return c.probation.Load() > 0 || c.rateLimited.Load() && c.ranges.seen.Load()
 }
 
 // awaitCapacity waits until a handler and an ack request are free and no suspect runs, and
@@ -99,7 +105,10 @@ func (c *Consumer) accept(run contexts, batch *Batch, sent time.Time, passPlace 
 		return
 	}
 	c.rateLimited.Store(batch.RateLimited)
-	if c.probation.Load() <= 0 { // Several pollers would each ask for all free handlers.
+	if slices.ContainsFunc(batch.Messages, func(m *Message) bool { return bool(m.Unordered) }) {
+		c.ranges.seen.Store(true)
+	}
+	if !c.pollsAlone() {
 		select {
 		case c.busy <- struct{}{}:
 		default:
@@ -137,8 +146,8 @@ func (c *Consumer) register(claims []*claim) (ready []*claim) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range claims {
-		earlier := c.claims[p.partitionID]
-		c.claims[p.partitionID] = append(earlier, p)
+		earlier := c.claims[p.key()]
+		c.claims[p.key()] = append(earlier, p)
 		if len(earlier) == 0 {
 			ready = append(ready, p)
 			continue
@@ -222,12 +231,13 @@ func (c *Consumer) serve(p *claim, slot bool) {
 	if release := c.isolate(p); release != nil {
 		// A crash counts against the suspect until its lease has ended or its ack is written.
 		keepIsolated := context.AfterFunc(p.ctx, release)
-		result = claimResult{c.process(p), release}
+		result = claimResult{acks: c.process(p), written: release}
 		keepIsolated()
 	} else if result.acks = c.process(p); p.redelivered() && p.completed > p.written {
 		result.written = c.crashes.expectAck()
 	}
 	c.noteDuration(time.Since(began))
+	c.noteRange(p, time.Since(began))
 	c.finish(p, result)
 }
 
@@ -235,10 +245,13 @@ func (c *Consumer) serve(p *claim, slot bool) {
 func (c *Consumer) finish(p *claim, result claimResult) {
 	p.cancel(nil)
 	result.acks = p.delayIfAbandoned(result.acks)
+	if p.lease.rateLimited && p.ackedInSQL.Load() {
+		result.freed = []partitionLease{p.partitionLease()}
+	}
 	c.mu.Lock()
-	c.claims[p.partitionID] = slices.DeleteFunc(c.claims[p.partitionID], func(other *claim) bool { return other == p })
-	if len(c.claims[p.partitionID]) == 0 {
-		delete(c.claims, p.partitionID)
+	key := p.key()
+	if c.claims[key] = slices.DeleteFunc(c.claims[key], func(other *claim) bool { return other == p }); len(c.claims[key]) == 0 {
+		delete(c.claims, key)
 	}
 	c.mu.Unlock()
 	close(p.done)

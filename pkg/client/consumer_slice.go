@@ -71,7 +71,17 @@ func (c *Consumer) nextPop() PopOptions {
 	if limit := c.limit.Load(); limit != nil && time.Now().Before(limit.until) {
 		options.Batch = min(options.Batch, limit.messages)
 	}
-	if c.rateLimited.Load() || c.probation.Load() > 0 { // further partitions would be handed back
+	cautious := c.rateLimited.Load() || c.probation.Load() > 0
+	if c.ranges.seen.Load() {
+		options.UnorderedBatch = c.ranges.size(options.Batch, c.batches, c.rateLimited.Load())
+		// The broker makes the claims of one partition one after the other, so many handlers need large pops.
+		if c.config.Partitions == 0 && cautious {
+			options.Partitions = c.config.Concurrency
+		} else if c.config.Partitions == 0 {
+			options.Partitions = max(min(c.config.Concurrency, DefaultConsumerPartitions), c.config.Concurrency/maxPollers)
+		}
+	}
+	if cautious { // further partitions would be handed back
 		options.Partitions = max(min(options.Partitions, c.freeHandlers()), 1)
 	}
 	if c.contact.problem() != "" { // The consumer is unhealthy until this pop returns.

@@ -27,10 +27,12 @@ type partitionLease struct {
 	LeaseID     string `json:"leaseId"`
 	PartitionID string `json:"partitionId"`
 	Group       string `json:"consumerGroup,omitempty"`
+	// Offset is where a lease is to be shortened.
+	Offset *int64 `json:"offset,omitempty"`
 }
 
 func (p *claim) partitionLease() partitionLease {
-	return partitionLease{p.lease.id, p.partitionID, p.messages[0].Group}
+	return partitionLease{LeaseID: p.lease.id, PartitionID: p.partitionID, Group: p.messages[0].Group}
 }
 
 // watch reports hung handlers, and stops the claims that an operator has paused or ended, until ctx ends.
@@ -111,26 +113,32 @@ func (c *Consumer) writeOverdueProgress(ctx context.Context, claims []*claim) {
 
 // checkLeases asks the broker for the states of the claims' leases, and applies them.
 func (c *Consumer) checkLeases(ctx context.Context, claims []*claim) error {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
 	leases := make([]partitionLease, len(claims))
 	for i, p := range claims {
 		leases[i] = p.partitionLease()
 	}
+	states, err := c.leaseStates(ctx, checkPath, leases)
+	for i, state := range states {
+		c.applyState(claims[i], state)
+	}
+	return err
+}
+
+// leaseStates sends leases once to a route that returns a state for each.
+func (c *Consumer) leaseStates(ctx context.Context, path string, leases []partitionLease) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
 	var response struct {
 		States []string `json:"states"`
 	}
-	request := Request{Method: http.MethodPost, Path: checkPath, Body: map[string]any{"leases": leases}, MaxAttempts: 1}
+	request := Request{Method: http.MethodPost, Path: path, Body: map[string]any{"leases": leases}, MaxAttempts: 1}
 	if err := c.client.Do(ctx, request, &response); err != nil {
-		return err
+		return nil, err
 	}
-	if len(response.States) != len(claims) {
-		return fmt.Errorf("the response to %d leases has %d states", len(claims), len(response.States))
+	if len(response.States) != len(leases) {
+		return nil, fmt.Errorf("the response to %d leases has %d states", len(leases), len(response.States))
 	}
-	for i, p := range claims {
-		c.applyState(p, response.States[i])
-	}
-	return nil
+	return response.States, nil
 }
 
 // applyState applies the broker's state of a lease to its claim. A pause lets the running handler finish.

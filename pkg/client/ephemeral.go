@@ -43,7 +43,7 @@ func (q EphemeralQueue) Push(ctx context.Context, partition string, messages ...
 		if err != nil {
 			return fmt.Errorf("message %d: %w", i, err)
 		}
-		switch key := (partitionKey{item.queue, item.partition}); {
+		switch key := (partitionKey{queue: item.queue, partition: item.partition}); {
 		case i == 0:
 			destination = key
 			body = appendString(append(body, `{"queue":`...), item.queue)

@@ -9,8 +9,11 @@ import (
 // JobType defines a queue's name, payload and options once, for those who send and those who handle. It needs no client.
 type JobType[T any] struct {
 	Queue string
-	// Partition returns the partition of a payload. Without it, all messages share DefaultPartition and run one at a time.
+	// Partition returns the partition of a payload. Without it, all messages share DefaultPartition, and run one at a time
+	// unless they are Unordered.
 	Partition func(T) string
+	// Unordered is [Outgoing.Unordered] for all its messages.
+	Unordered Unordered
 	// Validate rejects a payload when it is sent, with [ErrInvalid]. One that is delivered all the same is treated like a
 	// payload that does not decode.
 	Validate func(T) error
@@ -22,7 +25,7 @@ type JobType[T any] struct {
 
 // Message returns a message for any call that takes one. If Validate rejects the payload, that call fails.
 func (j JobType[T]) Message(payload T) Outgoing {
-	m := Outgoing{Queue: j.Queue, Payload: payload}
+	m := Outgoing{Queue: j.Queue, Unordered: j.Unordered, Payload: payload}
 	if err := j.check(payload); err != nil {
 		m.Payload = payloadError{err}
 	} else if j.Partition != nil {

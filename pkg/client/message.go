@@ -21,6 +21,9 @@ type Outgoing struct {
 	Queue string
 	// Partition is the unit of order, such as a user or an order. The default is DefaultPartition.
 	Partition string
+	// Unordered makes the message independent: it waits for no other, and holds up none. Its partition still counts
+	// for shares, limits, pauses and deduplication.
+	Unordered Unordered
 	// TransactionID identifies the message within its partition: a second message with this id is a
 	// duplicate. If it is empty, the SDK generates one before the first attempt.
 	TransactionID string
@@ -41,6 +44,7 @@ type Message struct {
 	Queue         string            `json:"queue,omitempty"`
 	Partition     string            `json:"partition"`
 	PartitionID   string            `json:"partitionId"`
+	Unordered     Unordered         `json:"ordered,omitempty"`
 	TransactionID string            `json:"transactionId"`
 	Offset        int64             `json:"offset"`
 	Data          json.RawMessage   `json:"data"`
@@ -81,6 +85,7 @@ type pushItem struct {
 	queue, partition, transactionID string
 	payload                         json.RawMessage
 	headers                         map[string]string
+	unordered                       Unordered
 	// generatedID reports that neither the caller nor OnSend chose the transaction id.
 	generatedID bool
 	delay       time.Duration // never negative
@@ -98,8 +103,9 @@ func (i pushItem) rejectDelay(call string) error {
 // prepare applies OnSend and the defaults to a message, and checks what JSON could not carry.
 // Beside an error, the item still has its queue and partition.
 func (c *Client) prepare(ctx context.Context, m Outgoing) (pushItem, error) {
-	if rejected, ok := m.Payload.(payloadError); ok {
-		return pushItem{queue: m.Queue, partition: m.Partition}, inputError(rejected)
+	rejected := func() pushItem { return pushItem{queue: m.Queue, partition: m.Partition, unordered: m.Unordered} }
+	if cause, ok := m.Payload.(payloadError); ok {
+		return rejected(), inputError(cause)
 	}
 	m.Headers = maps.Clone(m.Headers)
 	if m.Partition == "" {
@@ -115,11 +121,11 @@ func (c *Client) prepare(ctx context.Context, m Outgoing) (pushItem, error) {
 			m.Headers = map[string]string{}
 		}
 		if err := c.config.OnSend(context.WithValue(ctx, clientKey{}, c), &m); err != nil {
-			return pushItem{queue: m.Queue, partition: m.Partition}, err
+			return rejected(), err
 		}
 	}
 	if m.Queue == "" {
-		return pushItem{partition: m.Partition}, invalid("the message has no queue")
+		return rejected(), invalid("the message has no queue")
 	}
 	// encoding/json would replace invalid bytes, and so give different names the same partition.
 	valid := utf8.ValidString(m.Queue) && utf8.ValidString(m.Partition) && utf8.ValidString(m.TransactionID)
@@ -127,15 +133,15 @@ func (c *Client) prepare(ctx context.Context, m Outgoing) (pushItem, error) {
 		valid = valid && utf8.ValidString(name) && utf8.ValidString(value)
 	}
 	if !valid {
-		return pushItem{queue: m.Queue, partition: m.Partition},
+		return rejected(),
 			invalid("the queue, partition, transaction id and headers of a message must be valid UTF-8")
 	}
 	if m.Delay > 0 && !m.DeliverAt.IsZero() {
-		return pushItem{queue: m.Queue, partition: m.Partition}, invalid("a message can have a Delay or a DeliverAt, but not both")
+		return rejected(), invalid("a message can have a Delay or a DeliverAt, but not both")
 	}
 	payload, err := encodePayload(m.Payload)
 	return pushItem{
-		queue: m.Queue, partition: m.Partition, transactionID: m.TransactionID, payload: payload, headers: m.Headers,
+		queue: m.Queue, partition: m.Partition, transactionID: m.TransactionID, payload: payload, headers: m.Headers, unordered: m.Unordered,
 		generatedID: generated != "" && m.TransactionID == generated, delay: max(m.Delay, 0), deliverAt: m.DeliverAt,
 	}, err
 }
@@ -171,6 +177,9 @@ func (i pushItem) appendJSON(b []byte) []byte {
 	b = appendString(append(b, `{"queue":`...), i.queue)
 	b = appendString(append(b, `,"partition":`...), i.partition)
 	b = appendString(append(b, `,"transactionId":`...), i.transactionID)
+	if i.unordered {
+		b = append(b, `,"ordered":false`...)
+	}
 	switch {
 	case i.delay > 0:
 		b = strconv.AppendInt(append(b, `,"delayMs":`...), roundUp(i.delay, time.Millisecond), 10)

@@ -23,6 +23,9 @@ type PopOptions struct {
 	// Partitions is the most partitions to claim. The broker's default is 1, and a negative
 	// number means as many as the batch needs. The broker claims at most 1000.
 	Partitions int
+	// UnorderedBatch is the most unordered messages of one range. A range has a PartitionID of its own, counts against
+	// Partitions, and is acknowledged like the batch of a partition. By default the messages are spread over Partitions.
+	UnorderedBatch int
 	// Wait is how long to wait for messages. With zero, the pop returns at once.
 	Wait time.Duration
 	// Lease is the length of the lease, rounded up to seconds. The default is the queue's leaseTime.
@@ -112,8 +115,8 @@ func (o PopOptions) check() error {
 		return invalid("a pop of one partition needs a queue")
 	case o.Autopilot && (labels || o.Group == "" || o.Partition != "" || o.Conflation):
 		return invalid("Autopilot needs a Queue and a Group, and excludes Partition and Conflation")
-	case o.Batch < 0 || o.Wait < 0 || o.Lease < 0:
-		return invalid("the batch, wait and lease of a pop must not be negative")
+	case o.Batch < 0 || o.UnorderedBatch < 0 || o.Wait < 0 || o.Lease < 0:
+		return invalid("the batches, wait and lease of a pop must not be negative")
 	case o.FromNew && o.FromOldest || (o.FromNew || o.FromOldest) && !o.From.IsZero():
 		return invalid("set only one of FromNew, FromOldest and From")
 	}
@@ -132,6 +135,7 @@ func (o PopOptions) request() (Request, error) {
 	set(o.Group != "", "consumerGroup", o.Group)
 	set(o.Batch > 0, "batch", strconv.Itoa(o.Batch))
 	set(o.Partitions != 0, "partitions", strconv.Itoa(o.Partitions))
+	set(o.UnorderedBatch > 0, "unorderedBatch", strconv.Itoa(o.UnorderedBatch))
 	set(o.Wait > 0, "wait", "true")
 	set(o.Wait > 0, "timeout", strconv.FormatInt(roundUp(o.Wait, time.Millisecond), 10))
 	set(o.Lease > 0, "leaseSeconds", strconv.FormatInt(roundUp(o.Lease, time.Second), 10))

@@ -68,7 +68,7 @@ type ProducerConfig struct {
 // The messages of a partition are stored in the order in which the producer accepted them: while
 // one is being retried, the later ones wait. A message that fails for good fails alone, and the
 // later ones are still sent. Where that gap is not acceptable, set
-// [ProducerConfig.StopPartitionOnFailure].
+// [ProducerConfig.StopPartitionOnFailure]. An unordered message neither waits for others nor stops them.
 //
 // The messages of a full queue wait in the buffer. Other queues go on, because no queue can take the
 // whole buffer.
@@ -242,7 +242,7 @@ func (p *Producer) newRecord(ctx context.Context, message Outgoing, callback fun
 		err = fmt.Errorf("%w: the message has %d bytes, and MaxBufferedBytes is %d", ErrTooLarge, size, p.config.MaxBufferedBytes)
 	}
 	if err != nil {
-		if p.config.StopPartitionOnFailure {
+		if p.config.StopPartitionOnFailure && !bool(item.unordered) {
 			p.stopAfterRejection(item.partitionKey(), err)
 		}
 		return nil, err

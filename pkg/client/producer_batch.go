@@ -28,11 +28,15 @@ func (r *producerRecord) fail(err error) {
 	r.result, r.err = PushResult{TransactionID: r.item.transactionID, Status: PushFailed, Error: err.Error()}, err
 }
 
-type partitionKey struct{ queue, partition string }
+type partitionKey struct {
+	queue, partition string
+	// unordered gives such a record a partition of its own, so that it waits for no other.
+	unordered *producerRecord
+}
 
 // partitionKey applies the default again, because OnSend may have cleared the partition.
 func (i pushItem) partitionKey() partitionKey {
-	return partitionKey{i.queue, cmp.Or(i.partition, DefaultPartition)}
+	return partitionKey{queue: i.queue, partition: cmp.Or(i.partition, DefaultPartition)}
 }
 
 // producerPartition holds the buffered records of one partition, oldest first. Records stay in it

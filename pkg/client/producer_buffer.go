@@ -93,6 +93,9 @@ func (p *Producer) tryAdd(r *producerRecord, hasTurn bool) (freed <-chan struct{
 		return nil, ErrProducerClosed
 	}
 	key := r.item.partitionKey()
+	if r.item.unordered {
+		key.unordered = r
+	}
 	if err := p.stopped.check(key); err != nil {
 		return nil, err
 	}

@@ -61,7 +61,7 @@ func (s *stoppedPartitions) check(key partitionKey) error {
 func (p *Producer) ResumePartition(queue, partition string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.stopped.reasons, maphash.Comparable(p.stopped.seed, partitionKey{queue, cmp.Or(partition, DefaultPartition)}))
+	delete(p.stopped.reasons, maphash.Comparable(p.stopped.seed, partitionKey{queue: queue, partition: cmp.Or(partition, DefaultPartition)}))
 }
 
 // stopAfterRejection stops the partition of a message that can never enter the buffer. The buffered
@@ -79,7 +79,7 @@ func (p *Producer) stopFailedPartitions(b *producerBatch) {
 	defer p.mu.Unlock()
 	for _, partition := range b.partitions {
 		cause, later := partition.records[0].err, partition.records[1:]
-		if cause == nil {
+		if cause == nil || partition.key.unordered != nil {
 			continue
 		}
 		p.stopped.add(partition.key, cause)

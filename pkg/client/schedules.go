@@ -65,7 +65,7 @@ func (c *Client) SetSchedule(ctx context.Context, s ScheduleSet) (Schedule, erro
 	}
 	return c.putSchedule(ctx, Schedule{
 		Queue: item.queue, Key: s.Key, Cron: s.Cron, Timezone: s.Timezone, EveryMs: roundUp(s.Every, time.Millisecond),
-		Partition: item.partition, Paused: s.Paused, Payload: item.payload, Headers: item.headers,
+		Partition: item.partition, Unordered: item.unordered, Paused: s.Paused, Payload: item.payload, Headers: item.headers,
 	})
 }
 

@@ -116,9 +116,12 @@ func (c *Client) SendTxAfter(ctx context.Context, tx Tx, delay time.Duration, me
 		deliverAt = item.deliverAt.UTC().Format(time.RFC3339Nano)
 	}
 	// Text and bigint are the types that every driver and protocol mode passes in the same way.
-	const query = `SELECT queen.send($1::text, $2::text::jsonb, $3::text, $4::text, $5::text::jsonb,
-		COALESCE(clock_timestamp() + $6::bigint * interval '1 microsecond', $7::text::timestamptz))::text`
-	id, err := tx.call(ctx, query, item.queue, string(item.payload), item.partition, item.transactionID, headers, delayMicroseconds, deliverAt)
+	query := `SELECT queen.send($1::text, $2::text::jsonb, $3::text, $4::text, $5::text::jsonb,
+		COALESCE(clock_timestamp() + $6::bigint * interval '1 microsecond', $7::text::timestamptz)`
+	if item.unordered {
+		query += `, ordered => false`
+	}
+	id, err := tx.call(ctx, query+`)::text`, item.queue, string(item.payload), item.partition, item.transactionID, headers, delayMicroseconds, deliverAt)
 	if c.sent(err, item); err != nil {
 		return "", fmt.Errorf("queen.send: %w", err)
 	}

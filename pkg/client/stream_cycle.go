@@ -145,6 +145,9 @@ func (c Cycle) addAck(members map[string]any) error {
 	}
 	last := c.Source[len(c.Source)-1]
 	for _, m := range c.Source {
+		if m.Unordered {
+			return invalid("the source of a cycle must be ordered messages, because a stream query keeps state for each partition")
+		}
 		if m.PartitionID != last.PartitionID || m.LeaseID != last.LeaseID || c.PartitionID != "" && c.PartitionID != m.PartitionID {
 			return invalid("the source of a cycle must be from one partition and one pop")
 		}

@@ -42,6 +42,7 @@ func (o TimerSet) timerMembers(ctx context.Context, c *Client) (map[string]any, 
 		"op": "schedule", "queue": item.queue, "timerKey": o.Key, "partition": item.partition, "txn": item.transactionID,
 		"delayMs": roundUp(max(o.Delay, 0), time.Millisecond), "payload": []byte(item.payload), // in base64, because encoding/json would reformat it
 	}
+	setIfGiven(m, "ordered", item.unordered)
 	if len(item.headers) > 0 {
 		m["headers"] = item.headers
 	}

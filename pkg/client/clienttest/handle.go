@@ -49,7 +49,7 @@ func NewMessage(message client.Outgoing) *client.Message {
 	}
 	return &client.Message{
 		ID: newUUID(), Queue: cmp.Or(message.Queue, "test"), Group: "test",
-		Partition: cmp.Or(message.Partition, client.DefaultPartition), PartitionID: newUUID(),
+		Partition: cmp.Or(message.Partition, client.DefaultPartition), PartitionID: newUUID(), Unordered: message.Unordered,
 		TransactionID: cmp.Or(message.TransactionID, rand.Text()), Data: data, Headers: maps.Clone(message.Headers),
 		CreatedAt: time.Now().UTC(), LeaseID: newUUID(), DeliveryAttempt: 1, Attempt: 1,
 	}

@@ -18,6 +18,7 @@ type Sent struct {
 	Queue, Partition, TransactionID string
 	Payload                         json.RawMessage
 	Headers                         map[string]string
+	Unordered                       client.Unordered `json:"ordered,omitempty"`
 	// Delay or DeliverAt is set if the message was delayed.
 	Delay     time.Duration
 	DeliverAt time.Time
@@ -126,6 +127,7 @@ func (r *Recorder) commit(body io.Reader) (any, error) {
 			Queue, Partition string
 			Payload          json.RawMessage
 			Headers          map[string]string
+			Unordered        client.Unordered `json:"ordered"`
 		}
 		KV, Timers []json.RawMessage
 	}
@@ -146,7 +148,9 @@ func (r *Recorder) commit(body io.Reader) (any, error) {
 			add("ack", object{"success": true, "transactionId": op.TransactionID, "dlq": dead})
 			continue
 		}
-		tx.Messages = append(tx.Messages, Sent{Queue: op.Queue, Partition: op.Partition, TransactionID: op.TransactionID, Payload: op.Payload, Headers: op.Headers})
+		tx.Messages = append(tx.Messages, Sent{
+			Queue: op.Queue, Partition: op.Partition, TransactionID: op.TransactionID, Payload: op.Payload, Headers: op.Headers, Unordered: op.Unordered,
+		})
 		add("push", object{"success": true, "transactionId": op.TransactionID, "messageId": newUUID(), "queueName": op.Queue})
 	}
 	for i := range tx.Keys {
