@@ -283,7 +283,7 @@ func TestSeekRejections(t *testing.T) {
 	paths := []string{seekPath("g", q), seekPartitionPath("g", q, "p")}
 	for body, text := range map[string]string{
 		`{"toEnd":false}`:    neither,
-		`{"timestamp":""}`:   `member "timestamp" is empty: give it a value or leave it out; the known ones are toEnd, timestamp, toStart, offset`,
+		`{"timestamp":""}`:   `member "timestamp" is empty: give it a value or leave it out; the known ones are toEnd, timestamp, toStart, offset, ordered`,
 		`{"timestamp":null}`: neither,
 		`{"toEnd":"end"}`:    `toEnd: true or false is allowed here, got "end"`,
 		`{"timestamp":17}`:   "timestamp: " + timeForms + " is allowed here, got 17",

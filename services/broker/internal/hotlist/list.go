@@ -175,7 +175,7 @@ func (l *List) Unclaimed(tenant uuid.UUID, queue, group string) int {
 	if r == nil {
 		return 0
 	}
-	return int(r.ready.Load()) + r.counts()[inflight]
+	return r.unclaimed()
 }
 
 // Unsettled reports whether partitions of a group may become ready shortly without a write. That is the case while
@@ -188,7 +188,7 @@ func (l *List) Unsettled(tenant uuid.UUID, queue, group string) bool {
 	if _, waits := r.limitState(); waits {
 		return false
 	}
-	return r.ready.Load() > 0 || r.counts()[inflight] > 0 || l.now() <= r.locked.Load() || r.rescan.awaitsRepair()
+	return r.unclaimed() > 0 || l.now() <= r.locked.Load() || r.rescan.awaitsRepair()
 }
 
 // Announced returns a running total of the messages announced to a group, including those that were

@@ -120,6 +120,13 @@ func (r *ring) counts() [states]int {
 	return n
 }
 
+// unclaimed returns the number of slots that are checked out, or ready in a share that is not held.
+func (r *ring) unclaimed() int {
+	r.set.mu.Lock()
+	defer r.set.mu.Unlock()
+	return int(r.ready.Load()) + r.set.count[inflight]
+}
+
 func (r *ring) shareCount() int {
 	r.set.mu.Lock()
 	defer r.set.mu.Unlock()
