@@ -14,7 +14,8 @@ DECLARE
     v_id   BIGINT;
 BEGIN
     SELECT v_next + ((c.xmax::TEXT::BIGINT - v_next + 2147483648) & 4294967295) - 2147483648 INTO v_id
-    FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group AND c.xmax <> '0' AND c.xmax <> c.xmin;
+    FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group AND c.xmax <> '0' AND c.xmax <> c.xmin
+      AND c.xmax IS DISTINCT FROM pg_current_xact_id_if_assigned()::XID; -- a claim locks the cursor whose expired lease it takes over
     -- A later id may be one that does not exist, for which pg_xact_status raises an error.
     RETURN CASE WHEN v_id >= v_next THEN v_id < v_next + 100000 WHEN v_id >= 0 THEN pg_xact_status(v_id::TEXT::XID8) = 'in progress' END IS TRUE;
 END
