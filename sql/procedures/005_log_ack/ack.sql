@@ -26,8 +26,9 @@ AS $$
 $$;
 
 -- Commits a leased batch up to an offset, and ends the lease unless p_keep_lease is set. An offset beyond the batch counts
--- as its end. If p_ok is false or the offset is NULL, nothing is committed. p_whole rejects a partly committed batch,
--- because an ack by hash would report that part as no-ops. "conflated" in the result is as for log_ack_decide_v3.
+-- as its end, except in a range, which may have been shortened. If p_ok is false or the offset is NULL, nothing is committed.
+-- p_whole rejects a partly committed batch, because an ack by hash would report that part as no-ops.
+-- "conflated" in the result is as for log_ack_decide_v3.
 CREATE OR REPLACE FUNCTION queen.log_ack_at_v1(
     p_partition_id UUID,
     p_group        TEXT,
@@ -66,6 +67,8 @@ BEGIN
             RETURN queen.log_ack_rejection_v1('not_leased', 'no leased batch');
         ELSIF p_whole AND (c.committed < c.attempt_offset) IS NOT TRUE THEN
             RETURN queen.log_ack_rejection_v1('already_committed', 'batch partly committed');
+        ELSIF v_upto > c.range_end THEN
+            RETURN queen.log_ack_rejection_v1('invalid_offset', 'invalid offset: the end of the batch was handed back');
         END IF;
     END IF;
     RETURN queen.log_ack_decide_v3(c, p_worker, CASE WHEN v_upto > c.committed THEN ARRAY[least(v_upto, c.batch_end)] END,
