@@ -340,7 +340,7 @@ BEGIN
             v_allowed := LEAST(COALESCE(u_end, r_last_offset) - v_first + 1, v_left, l_allowed);
             IF NOT p_auto_ack THEN
                 u_size := CASE WHEN l.max_running IS NOT NULL OR l.share_max_running IS NOT NULL THEN 1
-                               WHEN p_range_size > 0 THEN p_range_size ELSE (v_allowed + u_room - 1) / u_room END;
+                               WHEN p_range_size > 0 THEN LEAST(p_range_size, v_allowed) ELSE (v_allowed + u_room - 1) / u_room END;
                 v_allowed := LEAST(v_allowed, u_size::BIGINT * u_room);
                 IF u_row IS NOT NULL AND v_first = u_end THEN -- a single message keeps its range, with its retries
                     u_ids := ARRAY[u_giver];

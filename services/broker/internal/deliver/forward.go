@@ -117,7 +117,7 @@ func (p *Parked) claimAt(ctx context.Context, link *peers.Link) (peers.Reason, e
 func (p *popState) forwardedClaim(lease string) *peers.Claim {
 	c := &peers.Claim{Tenant: p.req.Tenant, Queue: p.req.Queue, Query: p.req.Query, Lease: lease, Waited: p.waited}
 	if c.Query.AutoAck {
-		c.Query.AutoAck, c.Query.UnorderedBatch = false, math.MaxInt32 // acknowledge needs each batch in one range
+		c.Query.AutoAck, c.Query.UnorderedBatch = false, math.MaxInt32 // fewer ranges to acknowledge
 	}
 	if !p.deadline.IsZero() {
 		c.Wait = max(time.Until(p.deadline), 1)
@@ -145,23 +145,28 @@ func (p *popState) deliverForwarded(ctx context.Context, c *peers.Claimed) (err 
 // acknowledge ends the lease of a forwarded autoAck claim, now that its messages are here (invariant
 // forwarded-claims). It returns the partitions that were acknowledged, and hands the others back.
 func (p *popState) acknowledge(ctx context.Context, claimed []store.Popped) (acked []store.Popped, err error) {
-	rows := make([]store.AckRow, len(claimed))
+	rows, batchOf := make([]store.AckRow, 0, len(claimed)), make([]int, 0, len(claimed))
 	for i := range claimed {
-		c := &claimed[i]
-		rows[i] = store.AckRow{PartitionID: c.PartitionID, Group: p.req.Query.Group, Worker: p.worker, End: c.Last(), Count: c.Messages()}
+		for k := range claimed[i].Cursors() { // a limit on running messages gives each a range of its own
+			rows = append(rows, store.AckRow{PartitionID: k.ID, Group: p.req.Query.Group, Worker: p.worker, End: k.Last, Count: k.Count})
+			batchOf = append(batchOf, i)
+		}
 	}
 	results, err := p.Rounds.Ack(ctx, rows)
+	left, last := len(rows), -1
 	for i, r := range results {
 		if r.State == round.Committed {
-			c := claimed[i]
+			c := claimed[batchOf[i]]
 			c.DeliveryAttempt = 1
-			acked = append(acked, c)
-			p.Announcer.Released(p.req.Tenant, c.PartitionID, p.req.Query.Group, p.worker, p.req.Queue, c.Partition, true)
+			if left--; batchOf[i] != last {
+				acked, last = append(acked, c), batchOf[i]
+			}
+			p.Announcer.Released(p.req.Tenant, rows[i].PartitionID, p.req.Query.Group, p.worker, p.req.Queue, c.Partition, true)
 		} else if r.Err != nil {
 			err = r.Err
 		}
 	}
-	if len(acked) < len(claimed) {
+	if left > 0 {
 		p.handBack(ctx, claimed)
 	}
 	return acked, err
