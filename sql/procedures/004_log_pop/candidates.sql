@@ -180,6 +180,12 @@ BEGIN
 
     IF queen.log_suspect_v1(q.max_deliveries, c) THEN
         r_check := queen.log_check_deliveries_v1(p_cursor, p_group);
+    ELSIF c.worker_id IS NOT NULL AND c.range_end > r_first THEN
+        -- The lease may have expired because of its first open message, behind which the others would wait again.
+        PERFORM queen.log_split_range_v1(c, r_first - 1, r_first, r_first);
+        UPDATE queen.log_consumers AS k SET range_end = r_first, delivered_end = r_first, batch_end = least(k.batch_end, r_first)
+        WHERE k.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_cursor, p_group) AS n);
+        r_check := 'updated';
     END IF;
     IF p_conflate AND COALESCE(r_check, 'alone') = 'alone' AND COALESCE(queen.log_conflates_v1(q.tenant_id, q.id, p_group), p_asked) THEN
         SELECT TRUE, n.r_base + n.r_count - 1, n.r_attempt, n.r_base, n.r_count, n.r_created_at, '-infinity', n.r_key_id, n.r_blob

@@ -29,7 +29,7 @@ $$;
 -- p_delays (milliseconds), p_errors and their envelopes p_sealed are aligned with the items, or NULL. If the partition now waits
 -- or is halted, the result has "delayMs" or "halted", and the names of the queue and the partition.
 --
--- In a range, only the message that fails or is postponed stays behind. The others go to new ranges.
+-- In a range, only the message that fails or is retried stays behind. The others go to new ranges.
 --
 -- A conflated lease consists of the message at batch_end. When it is settled, "conflated" is the number
 -- of offsets skipped before it. Its retry count carries over to the message that replaces it.
@@ -237,7 +237,7 @@ BEGIN
     END IF;
 
     IF c.range_end IS NOT NULL AND v_end THEN
-        IF v_action IN ('count_retry', 'halt') OR v_delay IS NOT NULL THEN
+        IF v_action IN ('count_retry', 'release', 'halt') THEN
             PERFORM queen.log_split_range_v1(c, v_new, v_signal_off, v_signal_off);
             v_new := v_signal_off - 1;
             c.range_end := v_signal_off;

@@ -9,8 +9,9 @@ RETURNS VOID
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-    INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, range_end, retry_at, lease_acquired_at)
-    SELECT queen.log_new_range_id_v1(c.partition_id), c.consumer_group, u.after, u.last, queen.log_due_again_v1(u.last, u.after), c.lease_acquired_at
+    INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, range_end, retry_at, lease_acquired_at, attempt_offset, attempt_count)
+    SELECT queen.log_new_range_id_v1(c.partition_id), c.consumer_group, u.after, u.last, queen.log_due_again_v1(u.last, u.after), c.lease_acquired_at,
+           u.after + 1, CASE WHEN c.lease_expires_at < clock_timestamp() THEN c.attempt_count ELSE 0 END -- a dead worker may have begun any of them
     FROM (VALUES (p_committed, p_first - 1), (p_last, c.range_end)) AS u (after, last)
     WHERE u.last > u.after;
 END
