@@ -147,6 +147,10 @@ BEGIN
     IF c.halted_offset IS NOT NULL OR v_next > COALESCE(c.range_end, p_last_offset)
        OR c.range_end IS NULL AND queen.log_visible_at_v1(q, p_pid, v_next, p_skip_window) > p_now THEN
         RETURN;
+    ELSIF c.range_end IS NOT NULL AND c.lease_expires_at >= clock_timestamp() THEN
+        -- A renewal that began before the expiry has committed after the review that made the range due.
+        UPDATE queen.log_consumers AS k SET retry_at = NULL WHERE k.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_cursor, p_group) AS n);
+        RETURN;
     END IF;
     r_range_end := c.range_end;
     SELECT GREATEST(v_next, g.base_offset), g.base_offset, g.end_offset - g.base_offset + 1, g.created_at, g.clock_at, g.key_id, g.blob, g.only_group

@@ -71,7 +71,8 @@ BEGIN
             v_error := 'already committed: the cursor moved past this message before this ack';
         END IF;
     ELSE
-        SELECT CASE WHEN p_cause = 'skip' THEN queen.log_head_v1(c, p.log_start, least(p.last_offset, c.range_end))
+        SELECT CASE WHEN queen.log_has_ranges_v1(c) THEN NULL -- a claim has assigned the message since the skip began
+                    WHEN p_cause = 'skip' THEN queen.log_head_v1(c, p.log_start, least(p.last_offset, c.range_end))
                     WHEN p_cause = 'given up' AND c.given_up_offset > c.committed THEN c.given_up_offset END
         INTO v_head
         FROM queen.log_partition_of_v1(p_partition_id) AS p;
