@@ -14,6 +14,20 @@ AS $$
     SELECT jsonb_strip_nulls(jsonb_build_object('ok', FALSE, 'code', p_code, 'error', p_text, 'detail', p_detail))
 $$;
 
+-- Returns the result of an ack whose cursor does not exist. A range is deleted some time after its lease has ended.
+CREATE OR REPLACE FUNCTION queen.log_no_cursor_v1(p_id UUID, p_group TEXT)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    IF p_id <> queen.log_pid_v1(p_id) AND NOT queen.log_partition_deleted_v1(p_id)
+       AND EXISTS (SELECT FROM queen.log_consumer_of_v1(queen.log_pid_v1(p_id), p_group)) THEN
+        RETURN queen.log_ack_rejection_v1('lease_lost', 'invalid or expired lease');
+    END IF;
+    RETURN queen.log_ack_rejection_v1('consumer_not_found', 'consumer not found');
+END
+$$;
+
 -- Returns the reason why a worker may not change a cursor, or NULL if it may. An empty worker skips the
 -- check. The function is VOLATILE because the clock must be read after any wait for the row lock.
 CREATE OR REPLACE FUNCTION queen.log_lease_fault_v1(p_worker TEXT, p_holder TEXT, p_expires TIMESTAMPTZ)
@@ -62,7 +76,9 @@ BEGIN
     FROM queen.log_consumers AS l
     WHERE queen.log_is_cursor_v1(l, p_partition_id, p_group) AND NOT queen.log_partition_deleted_v1(p_partition_id)
     ORDER BY l.epoch DESC LIMIT 1 FOR UPDATE;
-    IF FOUND AND v_upto IS NOT NULL AND queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at) IS NULL THEN
+    IF NOT FOUND THEN
+        RETURN queen.log_no_cursor_v1(p_partition_id, p_group);
+    ELSIF v_upto IS NOT NULL AND queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at) IS NULL THEN
         IF c.batch_end IS NULL THEN
             RETURN queen.log_ack_rejection_v1('not_leased', 'no leased batch');
         ELSIF p_whole AND (c.committed < c.attempt_offset) IS NOT TRUE THEN

@@ -50,7 +50,7 @@ BEGIN
     WHERE queen.log_is_cursor_v1(l, p_partition_id, p_group)
     ORDER BY l.epoch DESC LIMIT 1 FOR UPDATE;
     IF NOT FOUND OR queen.log_partition_deleted_v1(p_partition_id) THEN
-        RETURN queen.log_ack_rejection_v1('consumer_not_found', 'consumer not found');
+        RETURN queen.log_no_cursor_v1(p_partition_id, p_group);
     END IF;
 
     IF c.given_up_offset = p_off AND p_off > c.committed AND p_cause IS NULL AND hashtext(p_worker) = c.superseded[1] THEN

@@ -45,7 +45,9 @@ BEGIN
     FROM queen.log_consumers AS l
     WHERE queen.log_is_cursor_v1(l, p_partition_id, p_group)
     ORDER BY l.epoch DESC LIMIT 1 FOR UPDATE;
-    IF FOUND AND v_n > 0 AND (p_seen, p_seen_end) IS DISTINCT FROM (c.committed, c.batch_end)
+    IF NOT FOUND THEN
+        RETURN queen.log_no_cursor_v1(p_partition_id, p_group);
+    ELSIF v_n > 0 AND (p_seen, p_seen_end) IS DISTINCT FROM (c.committed, c.batch_end)
        AND queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at) IS NULL THEN
         f := queen.log_ack_locate_v1(queen.log_pid_v1(p_partition_id), c.committed,
             CASE WHEN c.conflated THEN c.batch_end ELSE c.attempt_offset END, c.batch_end, p_hashes, p_offsets,
