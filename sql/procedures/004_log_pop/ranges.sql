@@ -35,6 +35,7 @@ AS $$ SELECT INTERVAL '5 seconds' $$;
 --   - it deletes the ranges that are not in use, except for one, so that a quiet partition inserts none.
 --
 -- A finished range is deleted by the review after the one that finds it idle, so that a repeated ack can still be recognised.
+-- One that has completed messages implicitly stays for longer, because their failures may still arrive (invariant failures-are-kept).
 CREATE OR REPLACE FUNCTION queen.log_review_ranges_v1(p_pid UUID, p_group TEXT)
 RETURNS VOID
 LANGUAGE plpgsql VOLATILE
@@ -46,6 +47,7 @@ SET jit = off
 AS $$
 DECLARE
     c_longest  CONSTANT INTERVAL := '30 seconds';
+    c_late     CONSTANT INTERVAL := '10 minutes';
     v_now      TIMESTAMPTZ := clock_timestamp();
     v_last     UUID := queen.log_last_cursor_id_v1(p_pid);
     v_kept     UUID := (SELECT r.partition_id FROM queen.log_ranges_v1(p_pid, p_group) AS r WHERE r.range_end <= r.committed ORDER BY 1 LIMIT 1);
@@ -63,7 +65,8 @@ BEGIN
         WHERE x.partition_id > p_pid AND x.partition_id <= v_last AND x.consumer_group = p_group AND (x.lease_expires_at >= v_now) IS NOT TRUE
           AND (x.skipped IS NOT NULL OR x.gaps IS NOT NULL OR CASE
                WHEN x.range_end > x.committed THEN x.retry_at IS NULL AND x.halted_offset IS NULL
-               ELSE x.retry_at IS NOT NULL OR x.partition_id IS DISTINCT FROM v_kept AND (x.lease_acquired_at BETWEEN v_now - queen.log_review_interval_v1() AND v_now) IS NOT TRUE END)
+               ELSE x.retry_at IS NOT NULL OR x.partition_id IS DISTINCT FROM v_kept AND (x.lease_acquired_at
+                    BETWEEN v_now - CASE WHEN x.implicit_acks IS NULL THEN queen.log_review_interval_v1() ELSE c_late END AND v_now) IS NOT TRUE END)
         FOR UPDATE SKIP LOCKED
     LOOP
         IF r.unused THEN
@@ -81,7 +84,9 @@ BEGIN
     END IF;
     IF v_changed IS NOT NULL THEN
         UPDATE queen.log_consumers AS x
-        SET skipped = NULL, gaps = NULL, lease_acquired_at = CASE WHEN x.range_end > x.committed THEN x.lease_acquired_at END,
+        SET skipped = NULL, gaps = NULL,
+            lease_acquired_at = CASE WHEN x.range_end > x.committed OR x.implicit_acks IS NOT NULL AND x.lease_acquired_at BETWEEN v_now - c_late AND v_now
+                                     THEN x.lease_acquired_at END,
             retry_at = CASE WHEN x.range_end > x.committed AND x.halted_offset IS NULL THEN COALESCE(x.retry_at, v_now) END
         WHERE x.ctid = ANY (v_changed);
     END IF;
@@ -90,9 +95,9 @@ BEGIN
     SELECT min(least(CASE WHEN x.range_end > x.committed THEN x.committed END, (x.skipped -> 0 -> 0)::BIGINT - 1, lower(x.gaps) - 1)),
            min(CASE WHEN x.range_end > x.committed AND x.retry_at IS NULL AND x.halted_offset IS NULL
                     THEN least(COALESCE(x.lease_expires_at, v_now), v_now + queen.log_review_interval_v1())
-                    WHEN x.skipped IS NOT NULL OR x.gaps IS NOT NULL OR x.range_end <= x.committed AND x.partition_id IS DISTINCT FROM v_kept
+                    WHEN x.skipped IS NOT NULL OR x.gaps IS NOT NULL OR x.range_end <= x.committed AND x.partition_id IS DISTINCT FROM v_kept AND x.implicit_acks IS NULL
                     THEN v_now + queen.log_review_interval_v1()
-                    WHEN x.range_end > x.committed THEN v_now + c_longest END)
+                    WHEN x.range_end > x.committed OR x.partition_id IS DISTINCT FROM v_kept THEN v_now + c_longest END)
     INTO v_low, v_next
     FROM queen.log_ranges_v1(p_pid, p_group) AS x;
     UPDATE queen.log_consumers AS c
