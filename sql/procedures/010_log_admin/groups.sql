@@ -6,7 +6,7 @@
 --   3. The advisory lock log_registration_key_v1, so that no pop creates cursors for the group.
 --   4. The advisory lock log_seeding_key_v1, so that seeding creates none either.
 --   5. Partition rows FOR KEY SHARE, which excludes cleanup.
---   6. Cursor rows, by partition id. Those of unordered partitions come first, each with its ranges.
+--   6. Cursor rows, by id. The ranges of an unordered partition follow its cursor.
 --   7. The group's subscription rows, then its webhook.
 --   8. The empty-scan watermark. It comes last, so that a concurrent empty scan finishes first
 --      and its watermark is then deleted.
@@ -87,10 +87,10 @@ BEGIN
 END
 $$;
 
--- Locks the ranges of a group in some partitions whose cursors the caller has locked, and returns their ids. An ack may
--- divide a range meanwhile, so the search is repeated until it finds no more.
+-- If any of some partitions is unordered, locks the cursors and ranges of all in the lock order, for a group or, if that is NULL, for
+-- every group. A claim adds ranges until its cursor is locked, and an ack may divide one, so the search is repeated until it finds no more.
 CREATE OR REPLACE FUNCTION queen.log_lock_ranges_v1(p_pids UUID[], p_group TEXT)
-RETURNS UUID[]
+RETURNS VOID
 LANGUAGE plpgsql VOLATILE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -98,20 +98,23 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_ids   UUID[] := '{}';
-    v_count INTEGER;
+    v_pid    UUID;
+    v_count  BIGINT;
+    v_before BIGINT;
 BEGIN
-    LOOP
-        v_count := cardinality(v_ids);
-        v_ids := ARRAY(
-            SELECT r.partition_id FROM (SELECT u FROM unnest(p_pids) AS u WHERE queen.log_unordered_v1(u) ORDER BY 1) AS u (pid)
-            CROSS JOIN LATERAL (
-                SELECT x.partition_id FROM queen.log_consumers AS x
-                WHERE x.partition_id > u.pid AND x.partition_id <= queen.log_last_cursor_id_v1(u.pid) AND x.consumer_group = p_group
-                ORDER BY x.partition_id FOR UPDATE) AS r);
-        EXIT WHEN cardinality(v_ids) = v_count;
+    FOR v_pid IN SELECT u FROM unnest(p_pids) AS u WHERE EXISTS (SELECT FROM unnest(p_pids) AS x WHERE queen.log_unordered_v1(x)) ORDER BY 1 LOOP
+        PERFORM FROM queen.log_consumers AS c WHERE c.partition_id = v_pid AND (c.consumer_group <> p_group) IS NOT TRUE
+        ORDER BY c.consumer_group COLLATE "C" FOR UPDATE;
+        v_count := 0;
+        WHILE queen.log_unordered_v1(v_pid) LOOP
+            v_before := v_count;
+            PERFORM FROM queen.log_consumers AS r
+            WHERE r.partition_id > v_pid AND r.partition_id <= queen.log_last_cursor_id_v1(v_pid) AND (r.consumer_group <> p_group) IS NOT TRUE
+            ORDER BY r.partition_id FOR UPDATE;
+            GET DIAGNOSTICS v_count = ROW_COUNT;
+            EXIT WHEN v_count = v_before;
+        END LOOP;
     END LOOP;
-    RETURN v_ids;
 END
 $$;
 
@@ -126,9 +129,9 @@ DECLARE
     v_pid UUID;
     v_ids UUID[];
 BEGIN
+    PERFORM queen.log_lock_ranges_v1(p_pids, p_group);
     FOR v_pid IN SELECT u FROM unnest(p_pids) AS u WHERE queen.log_unordered_v1(u) ORDER BY 1 LOOP
-        PERFORM FROM queen.log_consumers AS c WHERE c.partition_id = v_pid AND c.consumer_group = p_group FOR UPDATE;
-        v_ids := queen.log_lock_ranges_v1(ARRAY[v_pid], p_group);
+        v_ids := ARRAY(SELECT r.partition_id FROM queen.log_ranges_v1(v_pid, p_group) AS r);
         PERFORM queen.log_review_ranges_v1(v_pid, p_group) WHERE v_ids <> '{}';
         UPDATE queen.log_consumers AS c
         SET assigned_end = NULL, review_at = NULL, total_consumed = queen.log_consumed_v1(c),
@@ -385,9 +388,9 @@ BEGIN
         JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
         WHERE p.queue_id = v_queue AND p.id > p_after
         ORDER BY c.partition_id
-        LIMIT p_limit
-        FOR UPDATE OF c);
+        LIMIT p_limit);
     PERFORM queen.log_delete_ranges_v1(v_pids, p_group);
+    PERFORM FROM queen.log_consumers AS c WHERE c.partition_id = ANY (v_pids) AND c.consumer_group = p_group ORDER BY c.partition_id FOR UPDATE;
     DELETE FROM queen.log_consumers AS c WHERE c.partition_id = ANY (v_pids) AND c.consumer_group = p_group;
     IF p_group = '__sqs__' THEN
         PERFORM queen.sqs_delete_through_v1(p.id, p.last_offset) FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids);

@@ -39,6 +39,7 @@ DECLARE
     v_group  RECORD;
     v_groups TEXT[] := '{}';
 BEGIN
+    PERFORM queen.log_lock_ranges_v1(p_pids, NULL);
     -- The lateral join finds the cursors by key. With one ORDER BY for both columns, the planner
     -- would read the whole index in order. A locked row keeps its ctid.
     FOR v_group IN
