@@ -3,7 +3,7 @@
 --
 -- Locks: only those of a SELECT.
 
--- Reports whether an open transaction has changed or locked a cursor. It takes no lock, so it reads the row's xmax, which
+-- Reports whether another open transaction has changed or locked a cursor. It takes no lock, so it reads the row's xmax, which
 -- has only the low bits of a transaction id. A value that is not a recent id is that of a multixact.
 CREATE OR REPLACE FUNCTION queen.log_cursor_in_transaction_v1(p_pid UUID, p_group TEXT)
 RETURNS BOOLEAN
