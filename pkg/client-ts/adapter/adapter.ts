@@ -27,6 +27,7 @@ interface Step {
   group: string;
   sql?: string;
   back: number;
+  unordered?: boolean;
   items?: { partition: string; text: string; transactionId?: string; headers?: Record<string, string> }[];
 }
 
@@ -53,9 +54,9 @@ function describe(error: unknown): string {
   return error instanceof queenmq.HandlerTimeoutError ? "timed out" : String(error);
 }
 
-function itemsOf({ items = [] }: Step) {
+function itemsOf({ items = [], unordered }: Step) {
   return items.map(({ text, partition, transactionId, headers }) => {
-    return { data: new RawJson(text), partition, transactionId, headers };
+    return { data: new RawJson(text), partition, ordered: !unordered, transactionId, headers };
   });
 }
 
@@ -85,7 +86,7 @@ async function take(step: Step, message: Message, database: () => Promise<Client
   await client.query("BEGIN; SAVEPOINT begun");
   await queen.ackTx(client, message);
   await client.query("INSERT INTO effects (payload) VALUES ($1)", [message.text]);
-  await queen.sendTx(client, step.queue, message.data);
+  await queen.sendTx(client, step.queue, message.data, { ordered: message.ordered });
   return "begun";
 }
 
@@ -129,6 +130,16 @@ const calls: Record<string, ((step: Step) => Promise<string>) | undefined> = {
   push,
   health: () => Promise.resolve(consumers.every((consumer) => consumer.health().ok) ? "healthy" : "unhealthy"),
   incr: ({ queue }) => queen.incrKey(queue, "count", { forever: true }).then(() => "done"),
+  timer: ({ queue, unordered }) =>
+    queen.setTimer(queue, "k", "timer", { delayMs: 0, ordered: !unordered }).then(() => "done"),
+  schedule: async ({ queue, unordered }) => {
+    const { ordered } = await queen.setSchedule(queue, "k", "schedule", { everyMs: 1000, ordered: !unordered });
+    return `ordered: ${ordered}`;
+  },
+  job: async ({ queue, group, unordered }) => {
+    const message = await queen.push(queenmq.defineJob(queue, { ordered: !unordered }), "job");
+    return queen.waitFor(queue, group, { message });
+  },
   wait: ({ queue, group, delayMs }) => queen.waitFor(queue, group, { timeout: delayMs }),
 };
 

@@ -107,11 +107,11 @@ export class AckWriter {
   }
 
   /** Reports whether the group has passed a message. Only the cursor shows a rollback to a savepoint. */
-  async hasPassed({ consumerGroup, partition, offset }: Popped): Promise<boolean> {
+  async hasPassed({ consumerGroup, partition, ordered, offset }: Popped): Promise<boolean> {
     const { json } = await this.contact.transport.send<{ state: string }>({
       method: "POST",
       path: path`/api/v1/consumer-groups/${consumerGroup}/queues/${this.settings.queue}/wait`,
-      body: JSON.stringify({ partition, offset, timeout: 0 }),
+      body: JSON.stringify({ partition, ordered, offset, timeout: 0 }),
       idempotent: true,
       attempts: 2,
       abort: this.abort,

@@ -56,6 +56,12 @@ export function checkDate(what: string, value: unknown): string {
   return (value as Date).toISOString();
 }
 
+/** Rejects a value that is given and is not a boolean. */
+export function checkBoolean(what: string, value: unknown): boolean | undefined {
+  if (value == null || typeof value === "boolean") return value ?? undefined;
+  throw new InvalidInputError(`${what} must be true or false, and is ${show(value)}`);
+}
+
 /** Rejects a value that is given and is not a function. */
 export function checkFunction(what: string, value: unknown): void {
   if (value !== undefined && typeof value !== "function") {

@@ -1,4 +1,4 @@
-// The messages of one partition under one lease, and the acks that follow from their handlers' results.
+// The messages of one partition or range under one lease, and the acks that follow from their handlers' results.
 
 import type { AckWriter } from "./acks.js";
 import { Call, type Failure } from "./call.js";
@@ -10,6 +10,7 @@ import type { Lease } from "./lease.js";
 import { type Ack, ackOf, attemptOf, Delivered, type Message, type Popped, type Source } from "./message.js";
 import { deliberateIn, MAX_DELAY_MS, type Outcome, RetryAfter } from "./outcome.js";
 import { holdHandlers, openAcks } from "./progress.js";
+import type { RangeSizer } from "./ranges.js";
 import type { Settings } from "./settings.js";
 import { type Client, processing, recordCall } from "./telemetry.js";
 import { validated } from "./validation.js";
@@ -33,6 +34,12 @@ export class Claim implements Source {
   waitedForAcks = false;
   /** The running call. */
   call: Call | undefined;
+  /** A handler has called `ackTx`. */
+  ackedInSql = false;
+  /** The broker has taken back the messages that `cut` has dropped. */
+  shortened = false;
+  /** No message from this index on may begin. */
+  #kept = Infinity;
   /** The messages before this index have been given to a handler. */
   #begun = 0;
   /** The messages before this index need no handler any more. */
@@ -60,7 +67,39 @@ export class Claim implements Source {
     readonly messages: [Popped, ...Popped[]],
   ) {
     const { suspect, deliveryAttempt = 1 } = messages[0];
-    this.delivery = suspect ? "suspect" : deliveryAttempt > 1 ? "repeated" : "first";
+    // An unordered message returns alone after a failure, so its attempts account for the deliveries without a crash.
+    const explained = this.isRange ? attemptOf(messages[0]) : 1;
+    this.delivery = suspect ? "suspect" : deliveryAttempt > explained ? "repeated" : "first";
+  }
+
+  /** Its messages are unordered. */
+  get isRange(): boolean {
+    return this.messages[0].ordered === false;
+  }
+
+  /**
+   * It is the same for two claims if the later shows that the lease of the earlier has ended. The broker uses the id of
+   * a range again as soon as a handler's own ack has finished it.
+   */
+  get key(): string {
+    const { partitionId, offset } = this.messages[0];
+    return this.isRange ? `${partitionId} ${offset}` : partitionId;
+  }
+
+  /** Drops the messages behind the running one. It returns the last that is kept, if the broker must be told. */
+  cut(): Popped | undefined {
+    const begun = this.call?.end ?? this.#completed;
+    const mayCut = Math.max(begun, 1) < this.messages.length && (begun > 0 || !this.settings.batches);
+    if (mayCut) this.#kept = Math.min(this.#kept, Math.max(begun, 1));
+    return this.shortened || this.lost.isSet ? undefined : this.messages[this.#kept - 1];
+  }
+
+  /** Lets the sizes of ranges follow this one, which has ended after that time. */
+  noteIn(ranges: RangeSizer, ms: number): void {
+    if (!this.isRange || !this.hasBegun || this.settings.batches) return;
+    // A handler's transaction locks the range, which then cannot be shortened.
+    if (this.#ownAck) ranges.startOver();
+    else ranges.note(this.#completed, this.#failed.end > 0, ms);
   }
 
   get hasBegun(): boolean {
@@ -100,6 +139,7 @@ export class Claim implements Source {
   noteSqlAck(popped: Popped, earlier: Popped | undefined): void {
     if (earlier !== this.#inSql.at(-1)) this.#inSql = [];
     this.#inSql.push(popped);
+    this.ackedInSql = true;
     this.#record(popped, false);
   }
 
@@ -158,10 +198,11 @@ export class Claim implements Source {
       for (let since: number | undefined, wait; (wait = endOfLongTurn() ?? this.#openAcks((since ??= now())));)
         await wait;
       const first = this.#completed;
+      if (first >= this.#kept) return this.shortened ? this.#afterProgress() : this.#endWith();
       if (!this.mayBegin || mustYield(began, first)) return this.#endWith();
       // A message that has failed before would probably fail its batch again.
       const together = this.settings.batches && !this.#singly && attemptOf(this.messages[first]!) === 1;
-      const call = (this.call = new Call(first, together ? this.messages.length : first + 1));
+      const call = (this.call = new Call(first, together ? Math.min(this.messages.length, this.#kept) : first + 1));
       // A call that ends without I/O must be seen to have ended before the next handler can block.
       if (this.delivery !== "first") void nextTurn().then(holdHandlers());
       const result = await call.run(

@@ -10,7 +10,7 @@ import { describe, QueenError } from "./errors.js";
 import { Lease } from "./lease.js";
 import type { Ack, Popped } from "./message.js";
 import type { Share } from "./pool.js";
-import { Prefetch } from "./prefetch.js";
+import { MAX_POLLERS, Prefetch } from "./prefetch.js";
 import { holdHandlers, MAX_ACK_WAIT_MS } from "./progress.js";
 import type { Settings } from "./settings.js";
 import { path, retryWait, type Transport } from "./transport.js";
@@ -22,9 +22,10 @@ const POP_WAIT_MS = 1000;
 /** The least time between empty pops. A broker in maintenance responds at once. */
 const MIN_EMPTY_POP_MS = 250;
 const HANDLERS_PER_POLLER = 16;
-const MAX_POLLERS = 8;
 /** How long the acks of a finished partition wait for the other partitions of their pop. */
 const ACK_LINGER_MS = 5;
+/** The same under a limit, for which a message counts as running until its ack. */
+const LIMITED_ACK_LINGER_MS = 1;
 /** How long a partition keeps its handler while none is free, and the fewest messages of the pops after that. */
 const TIME_SLICE_MS = 1000;
 const MIN_LIMITED_BATCH = 16;
@@ -41,6 +42,7 @@ interface PopResponse {
 
 /** The end of a claim. `written` must be called when its acks have been sent. */
 interface Result {
+  claim: Claim;
   acks: Ack[];
   written?: () => void;
   /** Handlers wait for the acks, so they do not linger. */
@@ -54,7 +56,7 @@ export class QueueConsumer {
   readonly #acks: AckWriter;
   readonly #watcher: Watcher;
   readonly #claims = new Set<Claim>();
-  /** The newest claim of each partition id, and its end. */
+  /** The newest claim of each key, and its end. */
   readonly #newest = new Map<string, [Claim, Promise<unknown>]>();
   readonly #tasks = new Set<Promise<void>>();
   readonly #abortPops = new Flag();
@@ -158,12 +160,12 @@ export class QueueConsumer {
       if (await this.#acks.requests.acquire(this.stopping)) this.#acks.requests.release();
       const release = await this.#admission.awaitPlace();
       if (!release) return;
-      const { isCautious } = this.#prefetch;
+      const { isCautious, pollsAlone } = this.#prefetch;
       // Another queue could take the place during each pop, and this one would hand back without end.
       const holdsPlace: boolean = isCautious && isFirst && found;
       if (!holdsPlace) release();
       found = false;
-      if (isCautious && !isFirst) continue;
+      if (pollsAlone && !isFirst) continue;
       const sent = now();
       try {
         found = await this.#pop(holdsPlace).finally(() => holdsPlace && setTimeout(release));
@@ -204,6 +206,7 @@ export class QueueConsumer {
     for (const damage of json?.errors ?? []) this.settings.log("error", "a partition cannot be read", damage);
     if (!json?.messages?.length) return false;
     const rateLimited = (this.#prefetch.rateLimited = json.rateLimited === true);
+    this.#prefetch.ranges.seen ||= json.messages.some((popped) => popped.ordered === false);
     this.#found.set();
     this.#found = new Flag();
     // The response may have been delayed, but the broker granted the lease before its wait ended.
@@ -220,6 +223,7 @@ export class QueueConsumer {
     }
     this.#start(lease, [...claims.values()]);
     this.#spawn(this.#renew(lease, leaseMs, [...claims.values()]));
+    this.#spawn(this.#watcher.shorten(lease, [...claims.values()], this.#prefetch.ranges));
     return true;
   }
 
@@ -234,6 +238,7 @@ export class QueueConsumer {
   /** Serves the claims of a lease. If their handlers are fast, one request acknowledges them all. */
   #start(lease: Lease, claims: Claim[]): void {
     const overdue = timeLimit(BEGIN_WITHIN_MS, this.stopping);
+    const lingerMs = lease.rateLimited ? LIMITED_ACK_LINGER_MS : ACK_LINGER_MS;
     let open = claims.length;
     let results: Result[] = [];
     let linger: ReturnType<typeof setTimeout> | undefined;
@@ -243,22 +248,28 @@ export class QueueConsumer {
       [results, linger] = [[], undefined];
       const acks = ended.flatMap((result) => result.acks);
       this.#spawn(this.#acks.write(lease, acks).finally(() => ended.forEach((result) => result.written?.())));
+      this.#spawn(
+        this.#watcher.reportFreed(
+          ended.map((result) => result.claim),
+          this.#abortAcks,
+        ),
+      );
     };
     for (const claim of claims) {
-      const { partitionId } = claim.messages[0];
+      const { key } = claim;
       this.#claims.add(claim);
-      const served = this.#serve(claim, this.#newest.get(partitionId), overdue).then((result) => {
+      const served = this.#serve(claim, this.#newest.get(key), overdue).then((result) => {
         this.#claims.delete(claim);
         this.#watcher.claimEndedAt = now();
-        if (this.#newest.get(partitionId)?.[0] === claim) this.#newest.delete(partitionId);
+        if (this.#newest.get(key)?.[0] === claim) this.#newest.delete(key);
         results.push(result);
-        if (--open > 0) return result.urgent ? flush() : void (linger ??= setTimeout(flush, ACK_LINGER_MS));
+        if (--open > 0) return result.urgent ? flush() : void (linger ??= setTimeout(flush, lingerMs));
         lease.ended.set();
         overdue.set();
         this.#prefetch.notePop(claims.length, now() - lease.received);
         flush();
       });
-      this.#newest.set(partitionId, [claim, served]);
+      this.#newest.set(key, [claim, served]);
       this.#spawn(served);
     }
   }
@@ -286,6 +297,7 @@ export class QueueConsumer {
     });
     if (handedBack) this.#prefetch.noteHandBack(permit.granted);
     else if (claim.hasBegun) this.#prefetch.noteClaim(now() - ready);
+    claim.noteIn(this.#prefetch.ranges, now() - ready);
     const urgent = claim.hasBegun && claim.delivery !== "first";
     const resume = urgent ? holdHandlers() : undefined;
     permit.release();
@@ -293,7 +305,7 @@ export class QueueConsumer {
       resume?.();
       permit.isolation?.set();
     };
-    return { acks, written, urgent };
+    return { claim, acks, written, urgent };
   }
 
   /** Reports whether a partition must make room. While a handler is free, none waits, so it may go on. */

@@ -1,7 +1,7 @@
 // One definition of a queue for its producers and its workers.
 
 import { sharedSymbol } from "./brand.js";
-import { checkFunction, checkName, checkOptions } from "./check.js";
+import { checkBoolean, checkFunction, checkName, checkOptions } from "./check.js";
 import { checkHandling, HANDLING_OPTIONS, type HandlingOptions } from "./options.js";
 import { checkValidate, type Schema, type Validate } from "./validation.js";
 
@@ -18,6 +18,8 @@ export interface JobType<Payload = unknown, Data = Payload> {
 export interface JobOptions<Payload> extends HandlingOptions {
   /** Returns the partition of a payload, unless the push names one. */
   partition?: (payload: Payload) => string | number | bigint;
+  /** With false, its jobs are independent and need no partition to run in parallel, unless the push says otherwise. */
+  ordered?: boolean;
 }
 
 /** A queue, by its name or its job type. */
@@ -51,8 +53,9 @@ export function defineJob<Payload = unknown>(
   options?: JobOptions<Payload> & { validate?: Validate<Payload> },
 ): JobType<Payload>;
 export function defineJob(queue: string, options: JobType["options"] = {}): JobType {
-  checkOptions("defineJob", options, ["partition", "validate", ...HANDLING_OPTIONS]);
+  checkOptions("defineJob", options, ["partition", "ordered", "validate", ...HANDLING_OPTIONS]);
   checkFunction("partition", options.partition);
+  checkBoolean("ordered", options.ordered);
   checkValidate(options.validate);
   checkHandling(options);
   return Object.freeze({

@@ -1,7 +1,7 @@
 import { checkOptions } from "./check.js";
 import { InvalidInputError } from "./errors.js";
 
-/** The rate limits of a group in a queue. They hold over all brokers and consumers, and count redeliveries. */
+/** The limits of a group in a queue. They hold over all brokers and consumers, and count redeliveries. */
 export interface Limits {
   /** The messages per second for the whole group. It may be a fraction, down to one a day. */
   ratePerSecond?: number | undefined;
@@ -10,9 +10,25 @@ export interface Limits {
   /** The messages per second for each partition by itself. */
   partitionRatePerSecond?: number | undefined;
   partitionBurst?: number | undefined;
+  /** The messages per second for each share: the prefix before the queue's `fairnessSeparator`, or else the partition. */
+  shareRatePerSecond?: number | undefined;
+  shareBurst?: number | undefined;
+  /** The most messages in handlers at once, up to 10,000. */
+  maxRunning?: number | undefined;
+  /** The same for each share. */
+  shareMaxRunning?: number | undefined;
 }
 
-const NAMES = ["ratePerSecond", "burst", "partitionRatePerSecond", "partitionBurst"] as const;
+const NAMES = [
+  "ratePerSecond",
+  "burst",
+  "partitionRatePerSecond",
+  "partitionBurst",
+  "shareRatePerSecond",
+  "shareBurst",
+  "maxRunning",
+  "shareMaxRunning",
+] as const;
 
 export function checkLimits(limits: Limits): Limits {
   checkOptions("setLimits", limits, NAMES);

@@ -11,9 +11,11 @@ export interface Message<T = unknown> {
   readonly id: string;
   readonly queue: string;
   readonly partition: string;
+  /** False if it was sent with `ordered: false`. */
+  readonly ordered: boolean;
   readonly group: string;
   readonly transactionId: string;
-  /** The position in the partition, from 0. */
+  /** The position in the partition, from 0. Unordered messages are counted separately. */
   readonly offset: number;
   /** Counts from 1. It rises with each retry that the message uses, and with each crash that counts against it. */
   readonly attempt: number;
@@ -31,6 +33,7 @@ export interface Popped {
   headers?: Record<string, string>;
   partition: string;
   partitionId: string;
+  ordered?: false;
   consumerGroup: string;
   leaseId: string;
   transactionId: string;
@@ -97,6 +100,7 @@ export class Delivered<T> implements Message<T> {
   readonly id;
   readonly queue;
   readonly partition;
+  readonly ordered;
   readonly group;
   readonly transactionId;
   readonly offset;
@@ -114,6 +118,7 @@ export class Delivered<T> implements Message<T> {
     this.id = popped.id;
     this.queue = source.queue;
     this.partition = popped.partition;
+    this.ordered = popped.ordered !== false;
     this.group = popped.consumerGroup;
     this.transactionId = popped.transactionId;
     this.offset = popped.offset;

@@ -1,4 +1,4 @@
-import { checkDate, checkDelay, checkName, checkOptions } from "./check.js";
+import { checkBoolean, checkDate, checkDelay, checkName, checkOptions } from "./check.js";
 import { describe, InvalidInputError } from "./errors.js";
 import { isJobType, type JobType, nameOf, type Queue } from "./job.js";
 import { decode, encode, randomId } from "./json.js";
@@ -8,6 +8,11 @@ import { applyValidate, isPromise } from "./validation.js";
 export interface MessageOptions {
   /** The unit of order, such as a user or an order. The default is that of the job type, or else `Default`. */
   partition?: string | number | bigint;
+  /**
+   * With false, the message waits for no other and holds up none. Its partition still counts for shares, limits, pauses
+   * and deduplication. The default is that of the job type, or else true.
+   */
+  ordered?: boolean;
   /** A second message with this id in the same partition is a duplicate. By default one is generated. */
   transactionId?: string | number | bigint;
   headers?: Record<string, string>;
@@ -31,6 +36,7 @@ export interface Outgoing {
   members: {
     queue: string;
     partition: string;
+    ordered?: false;
     transactionId: string;
     headers?: Record<string, string>;
     delayMs?: number;
@@ -42,7 +48,7 @@ export interface Outgoing {
   validation?: Promise<InvalidInputError | undefined>;
 }
 
-export const MESSAGE_OPTIONS = ["partition", "transactionId", "headers"];
+export const MESSAGE_OPTIONS = ["partition", "ordered", "transactionId", "headers"];
 export const PUSH_OPTIONS = [...MESSAGE_OPTIONS, "delayMs", "deliverAt"];
 
 function copyHeaders(headers: Record<string, string> | undefined): Record<string, string> | undefined {
@@ -83,6 +89,10 @@ export function partitionOf(queue: Queue, data: unknown): string {
   }
 }
 
+export function isOrdered(queue: Queue, { ordered }: MessageOptions): boolean {
+  return checkBoolean("ordered", ordered) ?? (!isJobType(queue) || queue.options.ordered !== false);
+}
+
 /** Throws unless the asynchronous validations of the messages succeed. */
 export async function requireValid(messages: Outgoing[]): Promise<void> {
   for (const { validation } of messages) {
@@ -109,6 +119,7 @@ export function prepare(
     transactionId: checkName("transactionId", options.transactionId ?? randomId()),
     headers: copyHeaders(options.headers),
   };
+  if (!isOrdered(queue, options)) members.ordered = false;
   if (options.deliverAt != null) {
     if (options.delayMs != null) throw new InvalidInputError("give either delayMs or deliverAt, not both");
     members.deliverAt = checkDate("deliverAt", options.deliverAt);

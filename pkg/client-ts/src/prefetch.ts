@@ -1,5 +1,6 @@
 // How much a consumer's next pop asks for.
 
+import { RangeSizer } from "./ranges.js";
 import type { Settings } from "./settings.js";
 import { now } from "./wait.js";
 
@@ -15,7 +16,10 @@ const MAX_GROWTH = 8;
 const QUICK_CLAIMS = 8;
 const QUICK_CLAIM_MS = 100;
 
+export const MAX_POLLERS = 8;
+
 export class Prefetch {
+  readonly ranges = new RangeSizer();
   /** The last pop counted against a rate limit, under which further partitions would be handed back. */
   rateLimited = false;
   #batch = { limit: 0, until: -Infinity };
@@ -31,17 +35,30 @@ export class Prefetch {
     return this.#quickNeeded > 0;
   }
 
-  query(freeHandlers: number): { batch: number; partitions: number } {
-    const { batchSize } = this.settings;
+  /**
+   * Only the first poller may pop, because several would each ask for all free handlers. Under a limit, an unordered
+   * message that waits for one keeps another worker from running it.
+   */
+  get pollsAlone(): boolean {
+    return this.isCautious || (this.rateLimited && this.ranges.seen);
+  }
+
+  query(freeHandlers: number): { batch: number; partitions: number; unorderedBatch: number | undefined } {
+    const { batchSize, batches } = this.settings;
+    const { seen } = this.ranges;
     const batch = now() < this.#batch.until ? Math.min(this.#batch.limit, batchSize) : batchSize;
-    const most = this.isCautious && this.#singly ? 1 : Math.min(Math.max(freeHandlers, 1), USUAL_PARTITIONS);
-    return { batch, partitions: this.isCautious || this.rateLimited ? most : this.#partitions };
+    const most =
+      this.isCautious && this.#singly ? 1 : Math.min(Math.max(freeHandlers, 1), seen ? batch : USUAL_PARTITIONS);
+    const unorderedBatch = seen ? this.ranges.size(batch, batches, this.rateLimited) : undefined;
+    return { batch, partitions: this.isCautious || this.rateLimited ? most : this.#partitions, unorderedBatch };
   }
 
   get #partitions(): number {
     const { concurrency } = this.settings;
     // A low concurrency is also meant to limit what a consumer holds.
-    return concurrency < USUAL_PARTITIONS ? concurrency : USUAL_PARTITIONS * this.#growth;
+    if (concurrency < USUAL_PARTITIONS) return concurrency;
+    // The broker makes the claims of one partition one after the other, so many handlers need large pops.
+    return Math.max(USUAL_PARTITIONS * this.#growth, this.ranges.seen ? Math.floor(concurrency / MAX_POLLERS) : 0);
   }
 
   /** Notes that all partitions of a pop have ended, that long after it. */

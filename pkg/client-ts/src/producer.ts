@@ -1,5 +1,5 @@
 // Combines the pushes of all callers into requests. A partition is in at most one request at a time, and its
-// messages stay queued until they have a result, so a retry cannot reorder them.
+// messages stay queued until they have a result, so a retry cannot reorder them. An unordered message counts as a partition of its own.
 
 import { PushBuffer, sizeOf } from "./buffer.js";
 import { detached } from "./context.js";
@@ -57,13 +57,13 @@ interface Pending {
 /** The pushes to one queue. */
 interface Backlog {
   queue: string;
-  partitions: Map<string, Partition>;
+  partitions: Map<Partition["name"], Partition>;
   /** The partitions that wait for a request. */
   ready: Set<Partition>;
   /** The partitions that wait for room, while the queue is full. */
   full?: Partition[];
   /** For each partition, the end of the asynchronous validations that later pushes must not overtake. */
-  validating?: Map<string, Promise<unknown>>;
+  validating?: Map<Partition["name"], Promise<unknown>>;
   requests: number;
   bytes: number;
   /** Returns the memory of a push that has its result. */
@@ -71,7 +71,7 @@ interface Backlog {
 }
 
 interface Partition {
-  name: string;
+  name: string | symbol;
   backlog: Backlog;
   first?: Pending;
   last?: Pending;
@@ -108,18 +108,19 @@ export class Producer {
   }
 
   push(message: Outgoing): Promise<PushResult> {
-    const { queue, partition } = message.members;
+    const { queue, ordered } = message.members;
+    const partition = ordered === false ? Symbol() : message.members.partition;
     const size = sizeOf(message);
     if (!this.buffer.fits(size, this.heldBy(queue))) return Promise.reject(this.buffer.rejection());
     const backlog = this.#backlogs.get(queue) ?? this.#open(queue);
     backlog.bytes += size;
     this.buffer.used += size;
     const enqueue = (): Promise<PushResult> =>
-      sending(this.transport, [message], () => this.#enqueue(backlog, message, size));
+      sending(this.transport, [message], () => this.#enqueue(backlog, partition, message, size));
     const earlier = backlog.validating?.get(partition);
     if (!earlier && !message.validation) return enqueue();
 
-    const validating = (backlog.validating ??= new Map<string, Promise<unknown>>());
+    const validating = (backlog.validating ??= new Map<Partition["name"], Promise<unknown>>());
     const checked = Promise.all([message.validation, earlier]).then(([error]) => error);
     validating.set(partition, checked);
     return checked.then((error) => {
@@ -130,8 +131,13 @@ export class Producer {
     });
   }
 
-  #enqueue(backlog: Backlog, { members, payload }: Outgoing, size: number): Promise<PushResult> {
-    const { partition: name, transactionId } = members;
+  #enqueue(
+    backlog: Backlog,
+    name: Partition["name"],
+    { members, payload }: Outgoing,
+    size: number,
+  ): Promise<PushResult> {
+    const { transactionId } = members;
     let partition = backlog.partitions.get(name);
     if (!partition) {
       backlog.partitions.set(name, (partition = { name, backlog, failures: 0 }));

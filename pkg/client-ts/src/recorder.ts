@@ -12,6 +12,7 @@ import { Queen } from "./queen.js";
 export interface Recorded<T = unknown> {
   queue: string;
   partition: string;
+  ordered?: false;
   transactionId: string;
   data: T;
   headers?: Record<string, string>;
@@ -37,7 +38,8 @@ class Rejection {
   ) {}
 }
 
-const addressOf = ({ queue, partition, transactionId }: Item) => JSON.stringify([queue, partition, transactionId]);
+const addressOf = ({ queue, partition, ordered, transactionId }: Item) =>
+  JSON.stringify([queue, partition, ordered, transactionId]);
 
 const NO_SCHEDULE = { cron: null, timezone: null, everyMs: null, paused: false, nextAt: null, lastAt: null };
 
@@ -169,6 +171,7 @@ export class Recorder extends Queen {
     const known = this.#stored.get(addressOf(item));
     const stored = known ?? { messageId: randomId(), ...(delayMs || deliverAt ? {} : this.#append(item)) };
     const recorded: Recorded = { queue, partition, transactionId, data: payload };
+    if (item.ordered === false) recorded.ordered = false;
     if (headers) recorded.headers = headers;
     if (delayMs) recorded.delayMs = delayMs;
     if (deliverAt) recorded.deliverAt = new Date(deliverAt);
@@ -183,8 +186,8 @@ export class Recorder extends Queen {
     };
   }
 
-  #append({ queue, partition }: Item) {
-    const name = JSON.stringify([queue, partition]);
+  #append({ queue, partition, ordered }: Item) {
+    const name = JSON.stringify([queue, partition, ordered]);
     const { partitionId, length } = this.#partitions.get(name) ?? { partitionId: randomId(), length: 0 };
     this.#partitions.set(name, { partitionId, length: length + 1 });
     return { partitionId, offset: length };

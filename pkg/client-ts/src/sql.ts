@@ -6,8 +6,8 @@ import { type Message, originOf } from "./message.js";
 import type { Outgoing } from "./outgoing.js";
 
 // Every parameter is text, which all drivers pass in the same way.
-const SEND = `queen.send($1::text, $2::text::jsonb, $3::text, $4::text, $5::text::jsonb,
-  COALESCE(clock_timestamp() + $6::text::bigint * interval '1 millisecond', $7::text::timestamptz))::text`;
+const sendWith = (more: string): string => `queen.send($1::text, $2::text::jsonb, $3::text, $4::text, $5::text::jsonb,
+  COALESCE(clock_timestamp() + $6::text::bigint * interval '1 millisecond', $7::text::timestamptz)${more})::text`;
 // The setting names the last ack of this transaction that still stands. If that is not the earlier message in $5, the
 // statement does nothing and returns "".
 const ACK = `CASE WHEN $5::text <> COALESCE(current_setting('queen.last_ack', true), '') THEN ''
@@ -75,7 +75,13 @@ async function call(tx: SqlTransaction, expression: string, values: Values): Pro
 export function send(tx: SqlTransaction, { members, payload }: Outgoing): Promise<string | null> {
   const { queue, partition, transactionId, headers, delayMs, deliverAt } = members;
   const optional = [headers && JSON.stringify(headers), delayMs?.toString(), deliverAt].map((value) => value ?? null);
-  return call(tx, SEND, [queue, payload, partition, transactionId, ...optional]);
+  return call(tx, sendWith(members.ordered === false ? ", ordered => false" : ""), [
+    queue,
+    payload,
+    partition,
+    transactionId,
+    ...optional,
+  ]);
 }
 
 export async function ack(tx: SqlTransaction, message: Message): Promise<void> {

@@ -6,7 +6,7 @@ import { type Given, isJobType, type JobType } from "./job.js";
 import { decode, randomId } from "./json.js";
 import { Delivered, type Message } from "./message.js";
 import { type Middleware, withMiddleware } from "./middleware.js";
-import { MESSAGE_OPTIONS, type MessageOptions, partitionOf, prepare } from "./outgoing.js";
+import { isOrdered, MESSAGE_OPTIONS, type MessageOptions, partitionOf, prepare } from "./outgoing.js";
 import type { BatchHandler, Handler } from "./settings.js";
 import { type Validate, validated } from "./validation.js";
 import { onAbort } from "./wait.js";
@@ -108,6 +108,7 @@ async function run(
       const { attempt, partition, data: original } = given[i]!;
       const data = validate ? await validated(decode(payload), validate) : decode(payload);
       if (job && partition == null) members.partition = partitionOf(job, original);
+      if (job && !isOrdered(job, given[i]!)) members.ordered = false;
       const popped = { ...members, ...ids, id: randomId(), data, offset: offset + i, attempt };
       messages.push(new Delivered(data, popped, { queue: members.queue, textOf: () => payload }));
     }

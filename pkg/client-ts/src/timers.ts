@@ -39,6 +39,7 @@ export interface Schedule {
   timezone: string | null;
   everyMs: number | null;
   partition: string;
+  ordered: boolean;
   paused: boolean;
   /** Null while the schedule is paused. */
   nextAt: Date | null;
@@ -67,6 +68,7 @@ export function timerOperation(
     queue: members.queue,
     timerKey: checkName("the key", key),
     partition: members.partition,
+    ordered: members.ordered,
     txn: members.transactionId,
     delayMs: checkDelay("delayMs", options.delayMs),
   };
@@ -75,7 +77,7 @@ export function timerOperation(
 
 /** The messages of a schedule do not belong to the trace in which it was set, so they get no trace headers. */
 export async function scheduleBody(queue: Queue, data: unknown, options: ScheduleOptions): Promise<string> {
-  const known = ["cron", "timezone", "everyMs", "paused", "partition", "headers"];
+  const known = ["cron", "timezone", "everyMs", "paused", "partition", "ordered", "headers"];
   const message = prepare("setSchedule", known, queue, data, options);
   const { members, payload } = message;
   const { cron, timezone, paused } = options;
@@ -83,13 +85,13 @@ export async function scheduleBody(queue: Queue, data: unknown, options: Schedul
     throw new InvalidInputError("a schedule needs either cron or everyMs");
   }
   const everyMs = cron === undefined ? checkNumber("everyMs", options.everyMs, 1000) : undefined;
-  const { partition, headers } = members;
+  const { partition, ordered, headers } = members;
   await requireValid([message]);
-  return withMember({ cron, timezone, everyMs, paused, partition, headers }, "payload", payload);
+  return withMember({ cron, timezone, everyMs, paused, partition, ordered, headers }, "payload", payload);
 }
 
 export function scheduleOf(row: Schedule): Schedule {
   const { cron, timezone, everyMs, partition, paused, lastError } = row;
   const [nextAt, lastAt] = [row.nextAt && new Date(row.nextAt), row.lastAt && new Date(row.lastAt)];
-  return { cron, timezone, everyMs, partition, paused, nextAt, lastAt, lastError };
+  return { cron, timezone, everyMs, partition, ordered: row.ordered !== false, paused, nextAt, lastAt, lastError };
 }

@@ -1,4 +1,4 @@
-import { checkName, checkNumber, checkOptions } from "./check.js";
+import { checkBoolean, checkName, checkNumber, checkOptions } from "./check.js";
 import { InvalidInputError, UnavailableError } from "./errors.js";
 import type { PushResult } from "./producer.js";
 import { retryWait, type Transport } from "./transport.js";
@@ -22,6 +22,8 @@ export interface WaitOptions {
   /** All that this partition holds now or, with `offset`, one message. */
   partition?: string | number | bigint;
   offset?: number;
+  /** False if `offset` is that of an unordered message. */
+  ordered?: boolean;
   /** In milliseconds, up to an hour. The default is 30 seconds, and 0 returns the present state. */
   timeout?: number | undefined;
   /** Ends the wait, which then rejects with the signal's reason. */
@@ -87,12 +89,14 @@ async function repeatWait(
 }
 
 function waitBody(options: WaitOptions): WaitBody {
-  checkOptions("waitFor", options, ["message", "partition", "offset", "timeout", "signal"]);
+  checkOptions("waitFor", options, ["message", "partition", "offset", "ordered", "timeout", "signal"]);
   const timeout = checkNumber("timeout", options.timeout ?? 30_000, 0, 3_600_000);
   // An option that is undefined by mistake must not make it a wait for something else.
   if (!("message" in options)) {
     const partition = "partition" in options ? checkName("partition", options.partition) : undefined;
-    return { partition, offset: "offset" in options ? checkNumber("offset", options.offset, 0) : undefined, timeout };
+    if (!("offset" in options)) return { partition, timeout };
+    const ordered = checkBoolean("ordered", options.ordered);
+    return { partition, offset: checkNumber("offset", options.offset, 0), ordered, timeout };
   }
   if ("partition" in options || "offset" in options) {
     throw new InvalidInputError("waitFor takes either message, or partition and offset");

@@ -1,10 +1,11 @@
-// What a consumer does once a second for the claims that take long.
+// What a consumer does for the claims that take long.
 
 import type { AckWriter } from "./acks.js";
 import type { Claim } from "./claim.js";
 import type { Contact } from "./contact.js";
 import { UnavailableError } from "./errors.js";
-import { LeaseTime } from "./lease.js";
+import { type Lease, LeaseTime } from "./lease.js";
+import { MAX_RANGE_MS, type RangeSizer } from "./ranges.js";
 import type { Settings } from "./settings.js";
 import { type Flag, now, sleep } from "./wait.js";
 
@@ -101,16 +102,45 @@ export class Watcher {
       .catch(() => (claim.isolated = true));
   }
 
+  /** Shortens the unfinished ranges of a lease until it ends. If that fails, each hands back what it has dropped. */
+  async shorten(lease: Lease, claims: Claim[], ranges: RangeSizer): Promise<void> {
+    let open = claims.filter((claim) => claim.isRange && claim.messages.length > 1);
+    while (open.length > 0) {
+      await sleep(MAX_RANGE_MS, lease.ended);
+      open = open.filter((claim) => this.claims.has(claim));
+      const cut = open.map((claim) => ({ claim, last: claim.cut() })).filter(({ last }) => last);
+      if (cut.length === 0) continue;
+      ranges.startOver();
+      const leases = cut.map(({ claim, last }) => ({ ...claim.address, offset: last!.offset }));
+      const states = await this.#states("shorten", leases, lease.ended).catch(() => undefined);
+      if (states) cut.forEach(({ claim }, i) => (claim.shortened = states[i] !== "locked"));
+    }
+  }
+
+  /** Lets the broker notice the places of a limit that acks in SQL have freed. Otherwise that takes up to a second. */
+  async reportFreed(claims: Claim[], abort: Flag): Promise<void> {
+    const leases = claims.filter((claim) => claim.lease.rateLimited && claim.ackedInSql).map((claim) => claim.address);
+    if (leases.length > 0) await this.#states("check", leases, abort).catch(() => {});
+  }
+
+  async #states(action: "check" | "shorten", leases: object[], abort: Flag): Promise<string[]> {
+    const body = JSON.stringify({ leases });
+    const request = { method: "POST", path: `/api/v1/leases/${action}`, body, idempotent: true, attempts: 1, abort };
+    const { json } = await this.contact.send<{ states: string[] }>({ ...request, timeout: CHECK_TIMEOUT_MS }, (json) =>
+      Array.isArray(json?.states),
+    );
+    return json.states;
+  }
+
   async #check(claims: Claim[], abort: Flag): Promise<void> {
     try {
-      const body = JSON.stringify({ leases: claims.map((claim) => claim.address) });
-      const request = { method: "POST", path: "/api/v1/leases/check", body, idempotent: true, attempts: 1, abort };
-      const { json } = await this.contact.send<{ states: string[] }>(
-        { ...request, timeout: CHECK_TIMEOUT_MS },
-        (json) => Array.isArray(json?.states),
+      const states = await this.#states(
+        "check",
+        claims.map((claim) => claim.address),
+        abort,
       );
       // The ack of a claim that has finished meanwhile may be what ended its lease.
-      claims.forEach((claim, i) => this.claims.has(claim) && applyState(claim, json.states[i]));
+      claims.forEach((claim, i) => this.claims.has(claim) && applyState(claim, states[i]));
       this.unchecked = false;
     } catch (error) {
       // Pops and renewals report outages. Other errors come from a proxy that does not pass the route on.

@@ -23,10 +23,10 @@ describe("with a broker", { concurrency: true }, () => {
     assert.ok(createdAt.getTime() > 0);
   });
 
-  test("rate limits are set, read and deleted", async () => {
+  test("limits are set, read and deleted", async () => {
     const queue = unique();
-    await assert.rejects(queen.setLimits(queue, "a/b", { ratePerSecond: 1 }), NotFoundError);
-    await queen.configure(queue, {});
+    const running = { maxRunning: 20, shareMaxRunning: 3, shareRatePerSecond: 5, shareBurst: 1 };
+    assert.deepEqual(await queen.setLimits(queue, "a/b", running), running);
     const limits = { partitionRatePerSecond: 2.5, partitionBurst: 2 };
     assert.deepEqual(await queen.setLimits(queue, "a/b", { partitionRatePerSecond: 2.5 }), limits);
     for (const bad of [{}, { rate: 1 }, { ratePerSecond: 0 }, { ...limits, ratePerSecond: NaN }]) {
@@ -35,6 +35,15 @@ describe("with a broker", { concurrency: true }, () => {
     assert.deepEqual(await queen.getLimits(queue, "a/b"), limits);
     await queen.deleteLimits(queue, "a/b");
     assert.deepEqual(await queen.getLimits(queue, "a/b"), {});
+  });
+
+  test("a wait by offset tells the unordered messages of a partition from the others", async () => {
+    const queue = unique();
+    await queen.push(queue, 1, { partition: 7 });
+    await collect({ queue, group: "g" }, { count: 1 });
+    const { offset } = await queen.push(queue, 2, { partition: 7, ordered: false });
+    assert.equal(await queen.waitFor(queue, "g", { partition: 7, offset, timeout: 0 }), "completed");
+    assert.equal(await queen.waitFor(queue, "g", { partition: 7, offset, ordered: false, timeout: 0 }), "timeout");
   });
 
   test("a wait ends when the group has completed the message", async () => {
