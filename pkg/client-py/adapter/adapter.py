@@ -31,7 +31,7 @@ NAMES = {
     queenmq.HandlerTimeoutError: "timed out",
 }
 
-WITHOUT_CALL = ("push", "health", "incr", "wait")
+WITHOUT_CALL = ("push", "health", "incr", "wait", "timer", "schedule", "job")
 
 consumers: list[Any] = []
 inboxes: dict[str, Callable[[Step], object]] = {}
@@ -68,6 +68,7 @@ def items_of(step: Step) -> list[Any]:
         {
             "data": RawJson(i["text"]),
             "partition": i["partition"],
+            "ordered": not step.get("unordered"),
             "transaction_id": i.get("transactionId"),
             "headers": i.get("headers"),
         }
@@ -107,7 +108,7 @@ def health() -> str:
 
 def announce(given: Message | list[Message], inbox: Callable[[Step], object]) -> tuple[str, Message]:
     messages, call = given if isinstance(given, list) else [given], str(uuid.uuid4())
-    names = ("queue", "partition", "text", "headers", "group", "offset", "attempt")
+    names = ("queue", "partition", "ordered", "text", "headers", "group", "offset", "attempt")
     inboxes[call] = inbox
     write(
         id=call,
@@ -153,6 +154,7 @@ def chosen(given: Message | list[Message], step: Step) -> Message:
 
 def take(queen: Queen, step: Step, message: Any = None, open_: Any = None) -> None:
     """Takes a step that has a result."""
+    ordered = not step.get("unordered")
     try:
         result: object
         if step["op"] == "push":
@@ -164,6 +166,14 @@ def take(queen: Queen, step: Step, message: Any = None, open_: Any = None) -> No
             result = queen.incr_key(step["queue"], "count", forever=True) and "done"
         elif step["op"] == "wait":
             result = queen.wait_for(step["queue"], step["group"], timeout=step["delayMs"] / 1000)
+        elif step["op"] == "timer":
+            result = queen.set_timer(step["queue"], "k", "timer", delay=0, ordered=ordered) and "done"
+        elif step["op"] == "schedule":
+            schedule = queen.set_schedule(step["queue"], "k", "schedule", every=1, ordered=ordered)
+            result = f"ordered: {schedule.ordered}".lower()
+        elif step["op"] == "job":
+            pushed = queen.push(queenmq.JobType(step["queue"], str, ordered=ordered), "job")
+            result = queen.wait_for(step["queue"], step["group"], message=pushed)
         elif step["op"] == "forward":
             queen.push(step["queue"], RawJson(message.text))
             result = queen.push(step["queue"], message.data)
@@ -180,7 +190,7 @@ def take(queen: Queen, step: Step, message: Any = None, open_: Any = None) -> No
             open_.connection.execute("SAVEPOINT begun")
             queen.ack_tx(open_.connection, message)
             open_.connection.execute(INSERT.format("%s"), [message.text])
-            queen.send_tx(open_.connection, step["queue"], message.data)
+            queen.send_tx(open_.connection, step["queue"], message.data, ordered=message.ordered)
             result = "begun"
         else:
             open_.connection.execute(step.get("sql", "COMMIT"))
@@ -207,6 +217,7 @@ def handle(queen: Queen, stubborn: bool, given: Message | list[Message]) -> None
 
 
 async def take_async(queen: AsyncQueen, step: Step, message: Any = None, open_: Any = None) -> None:
+    ordered = not step.get("unordered")
     try:
         result: object
         if step["op"] == "push":
@@ -218,6 +229,14 @@ async def take_async(queen: AsyncQueen, step: Step, message: Any = None, open_: 
             result = await queen.incr_key(step["queue"], "count", forever=True) and "done"
         elif step["op"] == "wait":
             result = await queen.wait_for(step["queue"], step["group"], timeout=step["delayMs"] / 1000)
+        elif step["op"] == "timer":
+            result = await queen.set_timer(step["queue"], "k", "timer", delay=0, ordered=ordered) and "done"
+        elif step["op"] == "schedule":
+            schedule = await queen.set_schedule(step["queue"], "k", "schedule", every=1, ordered=ordered)
+            result = f"ordered: {schedule.ordered}".lower()
+        elif step["op"] == "job":
+            pushed = await queen.push(queenmq.JobType(step["queue"], str, ordered=ordered), "job")
+            result = await queen.wait_for(step["queue"], step["group"], message=pushed)
         elif step["op"] == "forward":
             await queen.push(step["queue"], RawJson(message.text))
             result = await queen.push_many(step["queue"], [{"data": message.data}])
@@ -234,7 +253,7 @@ async def take_async(queen: AsyncQueen, step: Step, message: Any = None, open_: 
             await open_.connection.execute("BEGIN; SAVEPOINT begun")
             await queen.ack_tx(open_.connection, message)
             await open_.connection.execute(INSERT.format("$1"), message.text)
-            await queen.send_tx(open_.connection, step["queue"], message.data)
+            await queen.send_tx(open_.connection, step["queue"], message.data, ordered=message.ordered)
             result = "begun"
         else:
             await open_.connection.execute(step.get("sql", "COMMIT"))

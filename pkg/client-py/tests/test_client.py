@@ -186,7 +186,7 @@ class AsyncHandler:
         (lambda _: Queen(tls=True), "ssl.SSLContext"),
         (lambda q: q.push("", 1), "the queue must be"),
         (lambda q: q.push("q", 1, partition="\ud800"), "partition must be"),
-        (lambda q: q.push("q", 1, transactionId="a"), "its options are partition, transaction_id"),
+        (lambda q: q.push("q", 1, transactionId="a"), "its options are partition, ordered, transaction_id"),
         (lambda q: q.push("q", 1, headers={"a": 1}), "names and values are str"),
         (lambda q: q.push("q", 1, delay=float("nan")), "delay must be"),
         (lambda q: q.push("q", 1, deliver_at=datetime.now()), "with a time zone"),

@@ -65,6 +65,12 @@ def instant(what: str, value: object) -> str:
     return value.astimezone(timezone.utc).isoformat().replace("+00:00", "Z")
 
 
+def boolean(what: str, value: object) -> bool:
+    if isinstance(value, bool):
+        return value
+    raise InvalidInputError(f"{what} must be True or False, and is {_show(value)}")
+
+
 def function(what: str, value: object) -> None:
     if not callable(value):
         raise InvalidInputError(f"{what} must be a function, and is {_show(value)}")

@@ -1,7 +1,8 @@
-"""The messages of one partition under one lease, and the acks that follow from their handlers' results."""
+"""The messages of one partition or range under one lease, and the acks that follow from their handlers' results."""
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable
 from contextlib import suppress
 from time import monotonic
@@ -14,6 +15,7 @@ from ._json import decode
 from ._lease import AckWriter, Lease
 from ._message import Ack, Call, Message, Popped, ack_of, attempt_of
 from ._outcome import RetryAfter, Unprocessable, is_deliberate, outcome_of, unwrapped
+from ._ranges import RangeSizer
 from ._settings import Settings
 
 _NOT_COMMITTED = "the handler's own ack has not committed: its transaction was rolled back or is still open"
@@ -49,6 +51,9 @@ class Claim:
     """An expiry of its lease would count towards `max_deliveries`."""
     completed = 0
     """The messages before this index need no handler any more."""
+    acked_in_sql = False
+    shortened = False
+    """The broker has taken back the messages that `cut` has dropped."""
     _reported = 0  # An ack of the messages before this index has been sent while the claim went on.
     _committed = 0  # Handlers have completed the messages before this index themselves.
     _failed_end, _failure = 0, ""  # The end and the error of the failed call that reaches furthest.
@@ -61,7 +66,14 @@ class Claim:
         self.delivery: int = messages[0].get("deliveryAttempt", 1)
         self.end_isolation: Callable[[], None] = lambda: None
         self.suspect = bool(messages[0].get("suspect"))
-        self.repeated = self.suspect or self.delivery > 1
+        self.is_range = not messages[0].get("ordered", True)
+        # An unordered message returns alone after a failure, so its attempts explain the deliveries without a crash.
+        self.repeated = self.suspect or self.delivery > (attempt_of(messages[0]) if self.is_range else 1)
+        self.key: tuple[str, int] = messages[0]["partitionId"], messages[0]["offset"] if self.is_range else 0
+        """A later claim with this key shows that the lease has ended. The broker uses the id of a range again as soon
+        as a handler's own ack has finished it."""
+        self._cutting = threading.Lock()  # protects the next two
+        self._begun, self._kept = 0, len(messages)  # the end of the latest call, and of the messages that may begin
         # The offsets that a committed ack of a handler has named, and the messages of its latest SQL transaction.
         self._named: set[int] = set()
         self._in_sql: list[Popped] = []
@@ -92,6 +104,7 @@ class Claim:
     def note_sql_ack(self, popped: Popped, earlier: Popped | None) -> None:
         before = self._in_sql
         self._in_sql = [*before, popped] if before and before[-1] is earlier else [popped]
+        self.acked_in_sql = True
         self._record(popped, False)
 
     def _record(self, popped: Popped, committed: bool) -> None:
@@ -167,6 +180,23 @@ class Claim:
         self._reported = self.completed
         return self._after_progress()
 
+    def cut(self) -> Popped | None:
+        """Drops the messages behind the running one. It returns the last that is kept, if the broker must be told."""
+        with self._cutting:
+            if self._begun or not self.settings.batches:
+                self._kept = max(self._begun, 1)
+            done = self.shortened or self.lost or self._kept == len(self.messages)
+            return None if done else self.messages[self._kept - 1]
+
+    def note_in(self, ranges: RangeSizer) -> None:
+        """Lets the sizes of ranges follow this one, which has ended."""
+        if not self.is_range or self.settings.batches:
+            return
+        if self._own_ack:
+            ranges.start_over()  # A handler's transaction locks the range, which then cannot be shortened.
+        elif self.completed or self._failed_end:
+            ranges.note(self.completed, self._failed_end > 0, monotonic() - self.began)
+
     def is_checkpoint(self) -> bool:
         """Reports whether the progress after a crash is worth a request. Any rule that includes 1 ends a crash loop."""
         return self.completed <= _SINGLE_ACKS or self.completed.bit_count() == 1
@@ -178,8 +208,13 @@ class Claim:
             self._singly = True
         # A message that has failed before would probably fail its batch again.
         together = self.settings.batches and not self._singly and attempt_of(self.messages[first]) == 1
+        with self._cutting:
+            end = self._begun = self._kept if together else min(first + 1, self._kept)
+        if end <= first:
+            self.acks = self._after_progress() if self.shortened else self._end_with({})
+            return None
         # The call is set before the check, so that lose() cannot miss it.
-        call = self.call = Call(first, len(self.messages) if together else first + 1)
+        call = self.call = Call(first, end)
         # The clock is read here, because the watch has not run yet after the process was suspended.
         if hand_back or self.lost or self.paused or call.began >= self.expires:
             self.call, self.acks = None, self._end_with({})

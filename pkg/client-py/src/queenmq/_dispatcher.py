@@ -16,11 +16,12 @@ from ._blocks import Blocks
 from ._claim import Claim
 from ._contact import Contact
 from ._errors import QueenError, describe
-from ._lease import AckWriter, Lease
+from ._lease import AckWriter, Lease, lease_states
 from ._message import Ack, Call, Popped
 from ._places import Places
 from ._poller import Poller
 from ._process import unwritten_acks
+from ._ranges import MAX_RANGE_TIME, RangeSizer
 from ._settings import Settings
 from ._stop import Stop
 from ._threads import background
@@ -28,6 +29,8 @@ from ._transport import Transport
 
 # How long the acks of a finished partition wait for the other partitions of their pop.
 _ACK_LINGER = 0.005
+# The same under a limit, for which a message counts as running until its ack.
+_LIMITED_ACK_LINGER = 0.0005
 # How long a partition keeps its handler while none is free, and the fewest messages of the pops after that.
 _TIME_SLICE = 1.0
 _MIN_LIMITED_BATCH = 16
@@ -67,13 +70,14 @@ class Dispatcher:
         self.share = places.add(settings.concurrency)
         self.changed = self.share.changed  # protects the rest
         self.open: dict[Lease, set[Claim]] = {}
+        self.ranges = RangeSizer()
         self.writers = 0
         self.busy = 0
         """The claims that run, or wait at a gate or for a place of the worker."""
         self._aside = 0
         self._ended: dict[Lease, list[Claim]] = {}  # those whose acks wait for a writer
-        self._newest: dict[str, Claim] = {}  # by partition id
-        self._returned: dict[str, int] = {}  # by partition id, the delivery that was ended in an orderly way
+        self._newest: dict[tuple[str, int], Claim] = {}  # by key
+        self._returned: dict[tuple[str, int], int] = {}  # by key, the delivery that was ended in an orderly way
         self._waiting: deque[Claim] = deque()
 
     def fail(self, error: BaseException) -> None:
@@ -97,18 +101,21 @@ class Dispatcher:
         partitions: dict[str, list[Popped]] = {}
         for popped in messages:
             partitions.setdefault(popped["partitionId"], []).append(popped)
-        claims = {key: Claim(self.settings, self.acks, lease, each) for key, each in partitions.items()}
+        claims = [Claim(self.settings, self.acks, lease, each) for each in partitions.values()]
+        if any(claim.is_range and len(claim.messages) > 1 for claim in claims):
+            lease.shorten_at = lease.received + MAX_RANGE_TIME
         overtaken = []
         with self.changed:
-            self.open[lease] = set(claims.values())
-            for partition_id, claim in claims.items():
-                claim.after_crash = claim.repeated and self._returned.pop(partition_id, 0) != claim.delivery - 1
-                if earlier := self._newest.get(partition_id):
+            self.open[lease] = set(claims)
+            for claim in claims:
+                self.ranges.seen |= claim.is_range
+                claim.after_crash = claim.repeated and self._returned.pop(claim.key, 0) != claim.delivery - 1
+                if earlier := self._newest.get(claim.key):
                     earlier.successor = claim
                     overtaken.append(earlier)
                 else:
                     self._waiting.append(claim)
-                self._newest[partition_id] = claim
+                self._newest[claim.key] = claim
         for earlier in overtaken:
             earlier.lose()
         self._dispatch()
@@ -254,7 +261,7 @@ class Dispatcher:
         return True
 
     def _end(self, claim: Claim) -> None:
-        lease, partition_id = claim.lease, claim.messages[0]["partitionId"]
+        lease = claim.lease
         if claim.after_crash and claim.completed:
             claim.written = self._unwritten.add()
         self.admission.leave(claim)
@@ -262,16 +269,17 @@ class Dispatcher:
             self.busy -= 1
             if claim.began:
                 self.poller.note_claim(monotonic() - claim.began)
+                claim.note_in(self.ranges)
             if claim.successor:
                 claim.successor.ready_at = monotonic()
                 self._waiting.append(claim.successor)
             else:
-                del self._newest[partition_id]
+                del self._newest[claim.key]
             lost = claim.lost or monotonic() >= lease.expires  # A blocked watch has not noticed the expiry yet.
             if claim.completed < len(claim.messages) and not (claim.late or lost or claim.after_crash):
                 if len(self._returned) >= _MAX_REMEMBERED:
                     self._returned.clear()
-                self._returned[partition_id] = claim.delivery
+                self._returned[claim.key] = claim.delivery
             self.claim_ended_at = monotonic()
             self.open[lease].remove(claim)
             if not self.open[lease]:
@@ -290,7 +298,7 @@ class Dispatcher:
 
     def _write(self, lease: Lease) -> None:
         """If the handlers are fast, one request acknowledges the whole pop."""
-        lease.ack_now.wait(_ACK_LINGER)
+        lease.ack_now.wait(_LIMITED_ACK_LINGER if lease.rate_limited else _ACK_LINGER)
         with self.changed:
             claims = self._ended.pop(lease)
         self._send(lease, [ack for claim in claims for ack in claim.acks or ()], claims)
@@ -306,6 +314,10 @@ class Dispatcher:
                 claim.written()
             # A crash counts against a suspect until its ack is written.
             claim.end_isolation()
+        if freed := [claim.address for claim in claims if claim.acked_in_sql and claim.lease.rate_limited]:
+            # The broker learns from this that their places of a limit are free, and otherwise within a second.
+            with suppress(QueenError):
+                lease_states(self.contact, "check", freed)
         with self.changed:
             self.writers -= 1
             self.changed.notify_all()

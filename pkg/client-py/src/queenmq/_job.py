@@ -36,9 +36,10 @@ class JobType(Generic[T]):
     `payload` is a pydantic model, a dataclass, a TypedDict, or a type such as `list[int]`. A handler gets an instance
     that equals the one that was pushed, or else the push raises an `InvalidInputError`.
 
-    `partition` returns the partition of a payload, unless a push names one. `validate` is a further check of the
-    instance, at the push and before the handler. A worker merges `queue_options` into the options of the queue when it
-    starts. `ConsumeOptions` describes the rest.
+    `partition` returns the partition of a payload, unless a push names one. With `ordered=False`, its jobs are
+    independent and need no partition to run in parallel. `validate` is a further check of the instance, at the push and
+    before the handler. A worker merges `queue_options` into the options of the queue when it starts. `ConsumeOptions`
+    describes the rest.
     """
 
     def __init__(
@@ -47,14 +48,16 @@ class JobType(Generic[T]):
         payload: type[T] | UnionType,
         *,
         partition: Callable[[T], check.Name] | None = None,
+        ordered: bool = True,
         validate: Callable[[T], T | bool | None] | None = None,
         queue_options: QueueOptions | None = None,
         **options: Unpack[ConsumeOptions],
     ) -> None:
         self.queue = check.name("the queue", queue)
-        check_defaults("a job type", options, ["partition", "validate", "queue_options"])
+        check_defaults("a job type", options, ["partition", "ordered", "validate", "queue_options"])
         if partition is not None:
             check.function("the partition of a job type", partition)
+        self.ordered = check.boolean("ordered", ordered)
         self.options, self.queue_options = options, queue_options or {}
         configure.body(queue, self.queue_options)
         self._load, self._partition, self._validate = loader(payload), partition, reader(validate)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import threading
+from collections.abc import Sequence
 from functools import cached_property
 from time import monotonic, sleep
 from typing import Any
@@ -17,6 +18,7 @@ from ._transport import Response, retry_wait, route
 
 MAX_ACK_REQUESTS = 16
 
+_CHECK_TIMEOUT = 5
 # How long a consumer remembers whether its queue has a retry delay, and how long it waits to find out.
 _OPTIONS_TTL = 10
 _OPTIONS_TIMEOUT = 10
@@ -30,6 +32,13 @@ _PLAIN_ERROR = "the handler failed, and a proxy rejected the text of its error"
 _NOT_TAKEN = "the database is failing, or an open ack_tx transaction of a handler holds the partition"
 
 
+def lease_states(contact: Contact, action: str, leases: Sequence[object]) -> list[str]:
+    """Checks or shortens leases, with one attempt."""
+    path, body = f"/api/v1/leases/{action}", encode({"leases": leases})
+    response = contact.send("POST", path, body, probe=0, attempts=1, timeout=_CHECK_TIMEOUT, expect="states")
+    return list(response.json["states"])
+
+
 class Lease:
     def __init__(self, response: Response, granted: float, seconds: int) -> None:
         self._response, self._seconds = response, seconds
@@ -37,6 +46,8 @@ class Lease:
         self.expires = granted + seconds
         """By this machine's clock, because the database's may differ."""
         self.renew_at = granted + seconds / 3
+        self.shorten_at = math.inf
+        """When its unfinished ranges are shortened next."""
         self.ack_now = threading.Event()
         """Set when acks must not wait for those of other claims."""
         self.blocked = 0.0
@@ -144,7 +155,8 @@ class AckWriter:
     def has_passed(self, popped: Popped) -> bool:
         """Reports whether the group has passed a message. Only the cursor shows a rollback to a savepoint."""
         path = route("/api/v1/consumer-groups/{}/queues/{}/wait", popped["consumerGroup"], self._settings.queue)
-        body = encode({"partition": popped["partition"], "offset": popped["offset"], "timeout": 0})
+        log = {} if popped.get("ordered", True) else {"ordered": False}
+        body = encode({"partition": popped["partition"], "offset": popped["offset"], "timeout": 0} | log)
         response = self._contact.transport.send("POST", path, body, attempts=2, expect="state")
         return response.json["state"] in ("completed", "skipped")
 

@@ -1,4 +1,4 @@
-"""The rate limits of a group."""
+"""The limits of a group."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from ._transport import route
 
 
 class Limits(TypedDict, total=False):
-    """The rate limits of a group in a queue. They hold over all brokers and consumers, and count redeliveries."""
+    """The limits of a group in a queue. They hold over all brokers and consumers, and count redeliveries."""
 
     rate_per_second: float
     """The messages per second for the whole group. It may be a fraction, down to one a day."""
@@ -20,6 +20,13 @@ class Limits(TypedDict, total=False):
     partition_rate_per_second: float
     """The messages per second for each partition by itself."""
     partition_burst: int
+    share_rate_per_second: float
+    """The messages per second for each share: the prefix before the queue's separator, or else the partition."""
+    share_burst: int
+    max_running: int
+    """The most messages in handlers at once, up to 10,000."""
+    share_max_running: int
+    """The same for each share."""
 
 
 _MEMBERS = {
@@ -27,6 +34,10 @@ _MEMBERS = {
     "burst": "burst",
     "partition_rate_per_second": "partitionRatePerSecond",
     "partition_burst": "partitionBurst",
+    "share_rate_per_second": "shareRatePerSecond",
+    "share_burst": "shareBurst",
+    "max_running": "maxRunning",
+    "share_max_running": "shareMaxRunning",
 }
 
 
@@ -40,4 +51,4 @@ def body(limits: Limits) -> str:
 
 
 def limits_of(response: dict[str, Any]) -> Limits:
-    return cast(Limits, {name: response[member] for name, member in _MEMBERS.items() if response[member] is not None})
+    return cast(Limits, {name: response[member] for name, member in _MEMBERS.items() if response.get(member)})

@@ -119,10 +119,12 @@ class Message(Generic[T]):
         self.id: str = popped["id"]
         self.queue = source.queue
         self.partition: str = popped["partition"]
+        self.ordered: bool = popped.get("ordered", True)
+        """False if it was sent with `ordered=False`."""
         self.group: str = popped["consumerGroup"]
         self.transaction_id: str = popped["transactionId"]
         self.offset: int = popped["offset"]
-        """The position in the partition, from 0."""
+        """The position in the partition, from 0. Unordered messages are counted separately."""
         self.attempt = attempt_of(popped)
         """Counts from 1. It rises with each retry that the message uses, and with each crash that counts against it."""
         self.producer_sub: str | None = popped.get("producerSub")

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, TypedDict
 
 from . import _check as check
 from ._errors import InvalidInputError, QueenError
-from ._job import queue_of
+from ._job import JobType, queue_of
 from ._json import encode
 from ._message import T
 
@@ -23,6 +23,9 @@ class MessageOptions(TypedDict, total=False):
 
     partition: check.Name | None
     """The unit of order, such as a user or an order. The default is `Default`."""
+    ordered: bool | None
+    """With False, the message waits for no other and holds up none. Its partition still counts for shares, limits,
+    pauses and deduplication. The default is that of the job type, or else True."""
     transaction_id: check.Name | None
     """A second message with this id in the same partition is a duplicate. By default one is generated."""
     headers: Mapping[str, str] | None
@@ -92,6 +95,11 @@ MESSAGE_OPTIONS = tuple(MessageOptions.__annotations__)
 PUSH_OPTIONS = tuple(PushOptions.__annotations__)
 
 
+def is_ordered(job: JobType[Any] | None, options: Mapping[str, Any]) -> bool:
+    given = options.get("ordered")
+    return (job is None or job.ordered) if given is None else check.boolean("ordered", given)
+
+
 def prepare(call: str, known: Collection[str], queue: object, data: object, options: Mapping[str, Any]) -> Outgoing:
     """Checks a message of a call that has the known options, and generates its id before the first attempt."""
     check.options(call, options, known)
@@ -107,6 +115,8 @@ def prepare(call: str, known: Collection[str], queue: object, data: object, opti
         "partition": "Default" if partition is None else check.name("partition", partition),
         "transactionId": str(uuid.uuid4()) if given_id is None else check.name("transaction_id", given_id),
     }
+    if not is_ordered(job, options):
+        members["ordered"] = False
     if headers:
         members["headers"] = dict(headers)
     delay, deliver_at = options.get("delay"), options.get("deliver_at")

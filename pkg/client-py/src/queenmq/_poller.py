@@ -43,13 +43,22 @@ class Poller:
         self._backlog = False  # The broker has messages that were handed back.
 
     def add_thread(self) -> None:
-        most = 1 if self._unproven else min(max(self._settings.concurrency // _HANDLERS_PER_POLLER, 1), _MAX_POLLERS)
+        most = (
+            1 if self._polls_alone() else min(max(self._settings.concurrency // _HANDLERS_PER_POLLER, 1), _MAX_POLLERS)
+        )
         with self._dispatcher.changed:
             if self.threads >= most:
                 return
             self.threads += 1
             is_first = self.threads == 1
         self._dispatcher.spawn(partial(self._poll, is_first))
+
+    def _polls_alone(self) -> bool:
+        """Reports whether only the first thread may pop, because several would each ask for all free handlers.
+
+        Under a limit, an unordered message that waits for one keeps another worker from running it.
+        """
+        return self._unproven > 0 or (self._rate_limited and self._dispatcher.ranges.seen)
 
     def limit_batch(self, size: int, until: float) -> None:
         self._batch, self._batch_until = size, until
@@ -98,7 +107,7 @@ class Poller:
         dispatcher, share, limit = self._dispatcher, self._dispatcher.share, self._settings.concurrency
         with dispatcher.changed:
             dispatcher.changed.wait_for(dispatcher.stopping, pause)
-            while not dispatcher.stopping() and (is_first or not self._unproven):
+            while not dispatcher.stopping() and (is_first or not self._polls_alone()):
                 free, closed = limit - dispatcher.busy, dispatcher.admission.is_closed()
                 ready = free > 0 and not share.waiting and dispatcher.writers < MAX_ACK_REQUESTS and not closed
                 if is_first:
@@ -116,6 +125,16 @@ class Poller:
                 dispatcher.changed.wait(_GATE_POLL if closed else None)
         return 0
 
+    def _size(self, batch: int, partitions: int) -> str:
+        dispatcher, settings = self._dispatcher, self._settings
+        if not dispatcher.ranges.seen:
+            return f"partitions={min(partitions, _MAX_PARTITIONS_PER_POP)}"
+        with dispatcher.changed:
+            size = dispatcher.ranges.size(batch, settings.batches, self._rate_limited)
+        # The broker makes the claims of one partition one after the other, so many handlers need large pops.
+        most = batch if self._polls_alone() else max(_MAX_PARTITIONS_PER_POP, settings.concurrency // _MAX_POLLERS)
+        return f"partitions={min(partitions, most)}&unorderedBatch={size}"
+
     def _pop(self, partitions: int, waits: bool) -> bool:
         """Pops once, starts the work, and reports whether there was any."""
         dispatcher, settings, contact = self._dispatcher, self._settings, self._dispatcher.contact
@@ -126,7 +145,7 @@ class Poller:
             self._configured = True
         sent, wait = monotonic(), POP_WAIT if waits else 0
         batch = min(self._batch, settings.batch_size) if sent < self._batch_until else settings.batch_size
-        path = f"{settings.pop_path}&batch={batch}&partitions={min(partitions, _MAX_PARTITIONS_PER_POP)}"
+        path = f"{settings.pop_path}&batch={batch}&{self._size(batch, partitions)}"
         lease_seconds = dispatcher.blocks.lease
         path += f"&leaseSeconds={lease_seconds}"
         path += f"&wait=true&timeout={round(wait * 1000)}" if waits else "&wait=false"

@@ -1,7 +1,8 @@
 """Combines the pushes of all callers into requests.
 
 A partition is in at most one request at a time, and its messages stay queued until they have a result, so a retry
-cannot reorder them. Queues share no request, so one that is full or slow holds up no other.
+cannot reorder them. An unordered message counts as a partition of its own. Queues share no request, so one that is full
+or slow holds up no other.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ class _Waiter:
 
 @dataclass(eq=False, slots=True)
 class _Partition:
-    name: str
+    name: object
     messages: deque[_Pending] = field(default_factory=deque)
     failures: int = 0
     error: UnavailableError | None = None
@@ -126,7 +127,7 @@ class Producer:
         items = [with_member(members, "payload", payload) for members, payload, _ in messages]
         with self.lock:
             for i, (members, _, _) in enumerate(messages):
-                partition = queue.partition(members["partition"])
+                partition = queue.partition(members["partition"] if members.get("ordered", True) else object())
                 pending = _Pending(
                     items[i], members["transactionId"], partition, deadline, waiter, i, sizes[i], ends[i]
                 )
@@ -161,14 +162,14 @@ class _Queue:
     def __init__(self, producer: Producer, name: str) -> None:
         self._producer, self._transport, self._lock, self.name = producer, producer.transport, producer.lock, name
         self.bytes = 0
-        self._partitions: dict[str, _Partition] = {}
+        self._partitions: dict[object, _Partition] = {}
         self._ready: deque[_Partition] = deque()
         self._resting: list[_Partition] = []  # those that wait for their next attempt
         self._done: list[_Pending] = []  # those whose results are still to be reported
         self._senders = 0
         self._starting = False
 
-    def partition(self, name: str) -> _Partition:
+    def partition(self, name: object) -> _Partition:
         if (partition := self._partitions.get(name)) is None:
             partition = self._partitions[name] = _Partition(name)
             self._ready.append(partition)

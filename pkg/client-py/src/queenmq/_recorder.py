@@ -42,10 +42,11 @@ class Recorded:
     headers: dict[str, str]
     delay: float | None
     deliver_at: datetime | None
+    ordered: bool = True
 
 
-def _address(item: Json) -> tuple[str, str, str]:
-    return item["queue"], item["partition"], item["transactionId"]
+def _address(item: Json) -> tuple[str, str, bool, str]:
+    return item["queue"], item["partition"], item.get("ordered", True), item["transactionId"]
 
 
 class _Recording(httpx.BaseTransport):
@@ -54,8 +55,8 @@ class _Recording(httpx.BaseTransport):
         self.messages: list[Recorded] = []
         self.operations: list[Json] = []
         self._keys: dict[tuple[str, str], Json] = {}
-        self._ids: dict[tuple[str, str, str], tuple[str, int]] = {}  # of the messages, with their offsets
-        self._offsets: dict[tuple[str, str], Iterator[int]] = defaultdict(itertools.count)
+        self._ids: dict[tuple[str, str, bool, str], tuple[str, int]] = {}  # of the messages, with their offsets
+        self._offsets: dict[tuple[str, str, bool], Iterator[int]] = defaultdict(itertools.count)
         self._versions = itertools.count(1)
         self._timers: set[tuple[str, str]] = set()
         self._schedules: dict[tuple[str, str], Json] = {}
@@ -151,19 +152,21 @@ class _Recording(httpx.BaseTransport):
         return self._schedules.get((queue, key)) or httpx.Response(404, json={"error": "Schedule not found"})
 
     def _record(self, item: Json) -> Json:
-        queue, partition, transaction_id = address = _address(item)
+        queue, partition, ordered, transaction_id = address = _address(item)
         duplicate = address in self._ids
         if not duplicate:
-            self._ids[address] = str(uuid.uuid4()), next(self._offsets[queue, partition])
+            self._ids[address] = str(uuid.uuid4()), next(self._offsets[address[:3]])
         message_id, offset = self._ids[address]
         delay = item.get("delayMs") and item["delayMs"] / 1000
         at = item.get("deliverAt") and parse_time(item["deliverAt"])
         if not duplicate:
             headers = item.get("headers", {})
-            self.messages.append(Recorded(queue, partition, item["payload"], transaction_id, headers, delay, at))
+            self.messages.append(
+                Recorded(queue, partition, item["payload"], transaction_id, headers, delay, at, ordered)
+            )
         ids: Json = {"message_id": message_id, "messageId": message_id, "transactionId": transaction_id}
         if not (delay or at):
-            ids |= {"partitionId": str(uuid.uuid5(uuid.NAMESPACE_URL, repr((queue, partition)))), "offset": offset}
+            ids |= {"partitionId": str(uuid.uuid5(uuid.NAMESPACE_URL, repr(address[:3]))), "offset": offset}
         return ids | {"status": "duplicate" if duplicate else "queued", "duplicate": duplicate}
 
 

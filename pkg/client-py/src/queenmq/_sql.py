@@ -15,7 +15,7 @@ from ._outgoing import Outgoing
 
 # Every parameter is text, which all drivers pass in the same way.
 _SEND = """SELECT queen.send(?, ?::jsonb, ?, ?, ?::jsonb,
-  COALESCE(clock_timestamp() + ?::bigint * interval '1 millisecond', ?::timestamptz))::text"""
+  COALESCE(clock_timestamp() + ?::bigint * interval '1 millisecond', ?::timestamptz){})::text"""
 # The setting names the last ack of this transaction that still stands. If that is not the earlier message in the first
 # parameter, the statement does nothing and returns "".
 _ACK = """SELECT CASE WHEN ? <> COALESCE(current_setting('queen.last_ack', true), '') THEN ''
@@ -52,7 +52,7 @@ def send(message: Outgoing) -> Statement:
     get = message.members.get
     headers, delay = get("headers") and encode(get("headers")), get("delayMs") and str(get("delayMs"))
     values = [get("queue"), message.payload, get("partition"), get("transactionId"), headers, delay, get("deliverAt")]
-    return Statement(_SEND, values)
+    return Statement(_SEND.format("" if get("ordered", True) else ", ordered => false"), values)
 
 
 def ack(popped: Popped, earlier: Popped | None = None) -> Statement:

@@ -34,6 +34,7 @@ class ScheduleOptions(TypedDict, total=False):
     """An interval of at least a second."""
     paused: bool
     partition: check.Name | None
+    ordered: bool | None
     headers: Mapping[str, str] | None
 
 
@@ -52,6 +53,7 @@ class Schedule:
     """None before the first message."""
     last_error: str | None
     """Why the instant that is due cannot be fired."""
+    ordered: bool = True
 
 
 def timer_message(
@@ -89,14 +91,12 @@ def schedule_body(queue: object, data: object, options: ScheduleOptions) -> str:
         raise InvalidInputError("a schedule needs either cron or every")
     every_ms = None if every is None else round(check.seconds("every", every, 1) * 1000)
     timing = present(cron=cron, timezone=options.get("timezone"), everyMs=every_ms, paused=options.get("paused"))
-    return with_member(
-        timing | present(partition=members["partition"], headers=members.get("headers")), "payload", payload
-    )
+    message = present(partition=members["partition"], ordered=members.get("ordered"), headers=members.get("headers"))
+    return with_member(timing | message, "payload", payload)
 
 
 def schedule_of(row: dict[str, Any]) -> Schedule:
     every = row["everyMs"] and row["everyMs"] / 1000
     next_at, last_at = (row[name] and parse_time(row[name]) for name in ("nextAt", "lastAt"))
-    return Schedule(
-        row["cron"], row["timezone"], every, row["partition"], row["paused"], next_at, last_at, row["lastError"]
-    )
+    timing, ordered = (row["cron"], row["timezone"], every), row.get("ordered", True)
+    return Schedule(*timing, row["partition"], row["paused"], next_at, last_at, row["lastError"], ordered)

@@ -50,6 +50,8 @@ class WaitOptions(TypedDict, total=False):
     partition: check.Name
     """All that this partition holds now or, with `offset`, one message."""
     offset: int
+    ordered: bool
+    """False if `offset` is that of an unordered message."""
     timeout: check.Seconds
     """Up to an hour. The default is 30, and 0 returns the present state."""
 
@@ -114,6 +116,8 @@ def _body(options: WaitOptions) -> dict[str, Any]:
         members["partition"] = check.name("partition", options["partition"])
     if "offset" in options:
         members["offset"] = check.integer("offset", options["offset"], 0, 2**63 - 2)
+        if not check.boolean("ordered", options.get("ordered", True)):
+            members["ordered"] = False
     if "message" not in options:
         return members
     if len(members) > 1:

@@ -13,14 +13,15 @@ from ._claim import Claim
 from ._dispatcher import Dispatcher
 from ._errors import HandlerTimeoutError, QueenError, UnavailableError
 from ._json import encode
+from ._lease import Lease, lease_states
 from ._message import Call
+from ._ranges import MAX_RANGE_TIME
 from ._settings import POP_WAIT
 
 # How long a handler has to return after its cancellation, and a stop waits for a broker that does not respond.
 _GRACE = 5.0
 # Claims younger than half of it are not checked, so fast handlers cause no request.
 _CHECK_INTERVAL = 1.0
-_CHECK_TIMEOUT = 5
 # The broker's limit for one request.
 _MAX_CHECKED_LEASES = 1000
 # A blocked process is logged from this time on, or from a third of the lease.
@@ -84,6 +85,9 @@ class Watch:
             if lease.renew_at <= now < lease.expires:
                 lease.renew_at = math.inf
                 dispatcher.spawn(partial(lease.renew, dispatcher.contact))
+            if now >= lease.shorten_at:
+                lease.shorten_at = math.inf
+                dispatcher.spawn(partial(self._shorten, lease, claims))
             for claim in claims:
                 if now >= lease.expires:
                     claim.lose()
@@ -126,6 +130,18 @@ class Watch:
             where = {"partition": popped["partition"], "offset": popped["offset"], "seconds": round(now - call.began)}
             self._settings.log("warning", text + "; handler_timeout limits that", **where)
 
+    def _shorten(self, lease: Lease, claims: list[Claim]) -> None:
+        """If this does not succeed, a range hands back what it has dropped when it ends."""
+        dispatcher = self._dispatcher
+        if cut := {claim: last for claim in claims if claim.is_range and claim.acks is None and (last := claim.cut())}:
+            with dispatcher.changed:
+                dispatcher.ranges.start_over()
+            leases = [{**claim.address, "offset": last["offset"]} for claim, last in cut.items()]
+            with suppress(QueenError):
+                for claim, state in zip(cut, lease_states(dispatcher.contact, "shorten", leases), strict=True):
+                    claim.shortened = state != "locked"
+        lease.shorten_at = monotonic() + MAX_RANGE_TIME
+
     def _check(self, claims: list[Claim]) -> None:
         dispatcher = self._dispatcher
         if progress := [ack for claim in claims for ack in claim.take_progress()]:
@@ -137,11 +153,8 @@ class Watch:
         try:
             for start in range(0, len(claims), _MAX_CHECKED_LEASES):
                 some = claims[start : start + _MAX_CHECKED_LEASES]
-                body = encode({"leases": [claim.address for claim in some]})
-                response = dispatcher.contact.send(
-                    "POST", "/api/v1/leases/check", body, probe=0, attempts=1, timeout=_CHECK_TIMEOUT, expect="states"
-                )
-                for claim, state in zip(some, response.json["states"], strict=True):
+                states = lease_states(dispatcher.contact, "check", [claim.address for claim in some])
+                for claim, state in zip(some, states, strict=True):
                     claim.apply_state(state)
             dispatcher.unchecked = False
         except QueenError as error:

@@ -17,7 +17,7 @@ from ._job import JobType, queue_of
 from ._json import decode
 from ._message import Call, Message, Popped, T
 from ._outcome import RetryAfter, Unprocessable, delay_of, outcome_of, reader, unwrapped
-from ._outgoing import MESSAGE_OPTIONS, MessageOptions, _Data, prepare
+from ._outgoing import MESSAGE_OPTIONS, MessageOptions, _Data, is_ordered, prepare
 from ._recorder import AsyncRecorder, Recorded, Recorder
 
 __all__ = ["AsyncRecorder", "Given", "Recorded", "Recorder", "Result", "run_handler", "run_handler_async"]
@@ -166,6 +166,7 @@ class _Sample:
                 members["partition"] = check.name("the partition", job._partition(job._read(decode(self._text))))
         self._popped = members | {name: str(uuid.uuid4()) for name in ("id", "partitionId", "leaseId")}
         self._popped |= {"consumerGroup": "test", "offset": offset, "attempt": given.get("attempt")}
+        self._popped["ordered"] = is_ordered(job, given)
         self._popped["createdAt"] = check.instant("now", datetime.now(timezone.utc))
 
     def message(self) -> Message:

@@ -99,10 +99,9 @@ def test_an_error_about_a_delay_names_the_option(queen, name):
             call()
 
 
-def test_rate_limits_are_set_read_and_deleted(queen, name):
-    with pytest.raises(queenmq.NotFoundError):
-        queen.set_limits(name, "a/b", rate_per_second=1)
-    queen.configure(name)
+def test_limits_are_set_read_and_deleted(queen, name):
+    running = {"max_running": 20, "share_max_running": 3, "share_rate_per_second": 5, "share_burst": 1}
+    assert queen.set_limits(name, "a/b", **running) == running
     limits = {"partition_rate_per_second": 2.5, "partition_burst": 2}
     assert queen.set_limits(name, "a/b", partition_rate_per_second=2.5) == limits
     for bad in ({}, {"rate": 1}, {"rate_per_second": 0}, limits | {"rate_per_second": float("nan")}):
@@ -111,6 +110,14 @@ def test_rate_limits_are_set_read_and_deleted(queen, name):
     assert queen.get_limits(name, "a/b") == limits
     queen.delete_limits(name, "a/b")
     assert queen.get_limits(name, "a/b") == {}
+
+
+def test_a_wait_by_offset_tells_the_unordered_messages_of_a_partition_from_the_others(queen, name, receive):
+    queen.push(name, 1, partition=7)
+    receive(name)
+    options = {"partition": 7, "offset": queen.push(name, 2, partition=7, ordered=False).offset, "timeout": 0}
+    assert queen.wait_for(name, "__QUEUE_MODE__", **options) == "completed"
+    assert queen.wait_for(name, "__QUEUE_MODE__", **options, ordered=False) == "timeout"
 
 
 def test_a_wait_ends_when_the_group_has_completed_the_message(queen, name, receive):
