@@ -183,6 +183,7 @@ func (a *goAdapter) read(ready <-chan struct{}) {
 
 // take takes a step that needs no call.
 func (a *goAdapter) take(s step) string {
+	job := client.JobType[string]{Queue: s.Queue, Unordered: client.Unordered(s.Unordered)}
 	switch s.Op {
 	case opPush:
 		return a.push(outgoing(s)...)
@@ -191,6 +192,19 @@ func (a *goAdapter) take(s step) string {
 		return describe(err, "done")
 	case opWait:
 		state, err := a.client.Wait(context.Background(), s.Queue, s.Group, client.WaitOptions{Timeout: time.Duration(s.DelayMs) * time.Millisecond})
+		return describe(err, string(state))
+	case opTimer:
+		_, err := a.client.SetTimer(context.Background(), client.TimerSet{Key: "k", Message: job.Message(s.Op)})
+		return describe(err, "done")
+	case opSchedule:
+		schedule, err := a.client.SetSchedule(context.Background(), client.ScheduleSet{Key: "k", Every: time.Second, Message: job.Message(s.Op)})
+		return describe(err, fmt.Sprint("ordered: ", !schedule.Unordered))
+	case opJob:
+		pushed, err := a.client.Push(context.Background(), job.Message(s.Op))
+		if err != nil {
+			return err.Error()
+		}
+		state, err := a.client.Wait(context.Background(), s.Queue, s.Group, client.WaitOptions{Message: &pushed[0]})
 		return describe(err, string(state))
 	case opHealth:
 		if slices.ContainsFunc(a.runners, func(r runner) bool { return !r.Health().OK }) {
@@ -205,6 +219,7 @@ func outgoing(s step) (messages []client.Outgoing) {
 	for _, m := range s.Items {
 		messages = append(messages, client.Outgoing{
 			Queue: s.Queue, Partition: m.Partition, TransactionID: m.TransactionID, Headers: m.Headers, Payload: json.RawMessage(m.Text),
+			Unordered: client.Unordered(s.Unordered),
 		})
 	}
 	return messages
@@ -247,7 +262,7 @@ func describe(err error, success string) string {
 func (a *goAdapter) handle(ctx context.Context, messages []*client.Message) error {
 	call, inbox := event{ID: rand.Text(), Kind: "call"}, make(chan step, 1)
 	for _, m := range messages {
-		call.Messages = append(call.Messages, message{m.Queue, m.Partition, string(m.Data), m.TransactionID, m.Headers, m.Group, int(m.Offset), m.Attempt})
+		call.Messages = append(call.Messages, message{m.Queue, m.Partition, string(m.Data), m.TransactionID, m.Headers, m.Group, int(m.Offset), m.Attempt, m.Unordered})
 	}
 	a.inboxes.Store(call.ID, inbox)
 	defer a.inboxes.Delete(call.ID)
@@ -337,6 +352,6 @@ func (a *goAdapter) begin(ctx context.Context, tx pgx.Tx, queue string, m *clien
 	}
 	ackErr := a.client.AckTx(ctx, client.Pgx(tx), m)
 	_, insertErr := tx.Exec(ctx, `INSERT INTO effects (payload) VALUES ($1)`, string(m.Data))
-	_, sendErr := a.client.SendTx(ctx, client.Pgx(tx), client.Outgoing{Queue: queue, Payload: m.Data})
+	_, sendErr := a.client.SendTx(ctx, client.Pgx(tx), client.Outgoing{Queue: queue, Unordered: m.Unordered, Payload: m.Data})
 	return errors.Join(ackErr, insertErr, sendErr)
 }

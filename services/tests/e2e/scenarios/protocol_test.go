@@ -1,5 +1,7 @@
 package scenarios
 
+import "github.com/queenmq/queen/pkg/client"
+
 // An adapter gets its settings as its last argument. It then reads one step, and writes one event, per line
 // of JSON. It stops its consumers at SIGTERM, cancels their handlers at a second one, and exits with a
 // status other than 0 if a consumer ends with an error.
@@ -42,6 +44,8 @@ type step struct {
 	Group   string    `json:"group,omitempty"`
 	Items   []message `json:"items,omitempty"`
 	SQL     string    `json:"sql,omitempty"`
+	// Unordered applies to the messages that the step sends.
+	Unordered bool `json:"unordered,omitempty"`
 	// Back selects the message that many before the last of the call.
 	Back int `json:"back"`
 }
@@ -68,6 +72,12 @@ const (
 	opIncr = "incr"
 	// opWait waits up to DelayMs for Group to pass all of Queue. Its result is the state.
 	opWait = "wait"
+	// opTimer sets a timer with the payload "timer" that is due. Its result is "done".
+	opTimer = "timer"
+	// opSchedule sets a schedule that sends "schedule" every second. Its result is "ordered: " and what the broker has stored.
+	opSchedule = "schedule"
+	// opJob pushes "job" through a job type, and waits until Group has passed that message. Its result is the state.
+	opJob = "job"
 )
 
 // These steps of a call get a result.
@@ -78,7 +88,7 @@ const (
 	// namespace Queue. Its result is "committed" or "response lost".
 	opTransaction = "transaction"
 	// opBegin opens an SQL transaction that acknowledges the message, inserts its text into the table effects, and
-	// sends it to Queue. All that follows the savepoint "begun". The end of the call rolls it back.
+	// sends it to Queue, with order if it has that. All that follows the savepoint "begun". The end of the call rolls it back.
 	opBegin = "begin"
 	// opCommit runs SQL in it, by default COMMIT.
 	opCommit = "commit"
@@ -113,4 +123,5 @@ type message struct {
 	Group         string            `json:"group,omitempty"`
 	Offset        int               `json:"offset"`
 	Attempt       int               `json:"attempt"`
+	Unordered     client.Unordered  `json:"ordered,omitempty"`
 }

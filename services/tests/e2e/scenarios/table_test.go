@@ -107,6 +107,17 @@ func scenarios() []scenario {
 		{"odd names", nil, oddNames},
 		{"large numbers", nil, largeNumbers},
 
+		{"an unordered job that fails", nil, unorderedFailure},
+		{"an unordered job that blocks", nil, unorderedBlock(forwarded, false)},
+		{"an unordered job that blocks while leases cannot be shortened", nil, unorderedBlock(notFound, true)},
+		{"an unordered job that blocks while responses to shortening are lost", nil, unorderedBlock(responseLost, false)},
+		{"unordered jobs in many handlers at once", nil, unorderedAtOnce},
+		{"unordered jobs in batches", nil, unorderedBatches},
+		{"unordered jobs with ackTx in shortened leases", withSweeper, unorderedAckTx},
+		{"unordered messages by each way", withSweeper, unorderedWays},
+		{"limits on running jobs over two workers", nil, runningLimits},
+		{"ackTx frees a place of running jobs", withSweeper, ackTxUnderALimit},
+
 		{"a full queue", nil, fullQueue},
 		{"a lost response to a push", nil, lostPushResponse},
 		{"a transaction for each message", nil, transactions},
