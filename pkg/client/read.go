@@ -36,6 +36,9 @@ type ReadOptions struct {
 	// PartitionID is that of the [Record] from which Offset was taken. If that partition was removed since,
 	// the read starts at the first message of its successor.
 	PartitionID string
+	// Unordered says that Offset is that of an unordered message. A read from an offset covers only that kind, and
+	// any other read covers both.
+	Unordered Unordered
 	// Follow waits for new messages and new partitions until the context ends, and outlives outages.
 	Follow bool
 	// CaughtUp is called with Follow whenever the messages found so far have been delivered.
@@ -52,6 +55,8 @@ func (o ReadOptions) check(queue string) error {
 		return invalid("an offset needs a partition, and must not be negative")
 	case o.PartitionID != "" && o.Offset == nil:
 		return invalid("a partition id needs an offset")
+	case bool(o.Unordered) && o.Offset == nil:
+		return invalid("Unordered needs an offset; without one, a read covers both kinds of messages")
 	case o.FromEnd && !o.Follow:
 		return invalid("a read from the end finds nothing without Follow")
 	}
@@ -66,7 +71,7 @@ func (o ReadOptions) check(queue string) error {
 // An error is the last element. It matches [ErrNotFound] if the queue does not exist, also with Follow.
 func (c *Client) Read(ctx context.Context, queue string, options ReadOptions) iter.Seq2[*Record, error] {
 	return func(yield func(*Record, error) bool) {
-		r := &reader{client: c, queue: queue, options: options, yield: yield, floor: options.From, positions: map[string]position{}}
+		r := &reader{client: c, queue: queue, options: options, yield: yield, floor: options.From, positions: map[logName]position{}}
 		if err := r.run(ctx); err != nil && !errors.Is(err, errReadStopped) {
 			yield(nil, err)
 		}
@@ -83,7 +88,7 @@ type reader struct {
 	// positions holds the partitions that were written recently or have hidden messages. In all
 	// others, the messages still to be delivered are exactly those stored at or after floor. That
 	// spares a followed queue an entry for each of its partitions.
-	positions map[string]position
+	positions map[logName]position
 	floor     time.Time
 	// ceiling, if set, is later than all messages that were stored when the read began.
 	ceiling time.Time
@@ -93,9 +98,16 @@ type reader struct {
 	connected bool
 }
 
-// position is how far a partition has been read.
+// logName names one of the two logs of a partition.
+type logName struct {
+	name      string
+	unordered Unordered
+}
+
+// position is how far a log has been read.
 type position struct {
-	name, id string
+	logName
+	id string
 	// next is the offset to read, and end the one after the last known message.
 	next, end int64
 	// notBefore drops older messages, because a search by time leaves next a little early.
@@ -121,56 +133,76 @@ func (r *reader) run(ctx context.Context) error {
 }
 
 func (r *reader) readPartition(ctx context.Context) error {
-	p := &position{name: r.options.Partition, id: r.options.PartitionID, notBefore: r.options.From}
-	if r.options.Offset != nil {
-		p.next = *r.options.Offset
+	o := r.options
+	logs := []*position{{logName: logName{o.Partition, false}, notBefore: o.From}, {logName: logName{o.Partition, true}, notBefore: o.From}}
+	if o.Offset != nil {
+		logs = []*position{{logName: logName{o.Partition, o.Unordered}, id: o.PartitionID, next: *o.Offset}}
 	}
-	bounds, err := r.bounds(ctx, p, 0)
+	bounds, err := r.bounds(ctx, logs, 0)
 	if err != nil {
 		return err
 	}
-	switch {
-	case r.options.Offset != nil && errors.Is(bounds.Err, ErrOffsetOutOfRange):
-		return bounds.Err
-	case r.options.FromEnd:
-		p.next = p.end
-	case r.options.Offset == nil:
-		p.next = bounds.LogStart
+	for i, p := range logs {
+		switch {
+		case o.Offset != nil && errors.Is(bounds[i].Err, ErrOffsetOutOfRange):
+			return bounds[i].Err
+		case o.FromEnd:
+			p.next = p.end
+		case o.Offset == nil:
+			p.next = bounds[i].LogStart
+		}
 	}
-	if err := r.seek(ctx, []*position{p}); err != nil {
+	if err := r.seek(ctx, logs); err != nil {
 		return err
 	}
 	for {
-		if err := r.drain(ctx, []*position{p}); err != nil || !r.options.Follow {
+		if err := r.drain(ctx, logs); err != nil || !o.Follow {
 			return err
 		}
 		r.caughtUp()
-		if bounds, err = r.bounds(ctx, p, readWait); err != nil {
+		if bounds, err = r.bounds(ctx, logs, readWait); err != nil {
 			return err
 		}
-		if errors.Is(bounds.Err, ErrOffsetOutOfRange) {
-			p.next = bounds.LogStart
+		for i, p := range logs {
+			if errors.Is(bounds[i].Err, ErrOffsetOutOfRange) {
+				p.next = bounds[i].LogStart
+			}
 		}
 	}
 }
 
-// bounds returns the watermarks of a partition, after waiting for a message at its next offset. It updates the
-// position's end, and moves it to the successor of a partition that was removed.
-func (r *reader) bounds(ctx context.Context, p *position, wait time.Duration) (FetchResult, error) {
-	results, err := r.fetch(ctx, wait, []FetchEntry{r.entry(p, p.next, 1)})
+// bounds returns the watermarks of one log of a partition, or of the ordered and the unordered one, after waiting for a
+// message at a next offset. It updates the positions' ends, and moves one to the successor of a log that was removed.
+func (r *reader) bounds(ctx context.Context, logs []*position, wait time.Duration) ([]FetchResult, error) {
+	entries := make([]FetchEntry, len(logs))
+	for i, p := range logs {
+		entries[i] = r.entry(p, p.next, 1)
+	}
+	// While there is no ordered log, its entry reads the unordered one. At that one's position it waits, and
+	// it returns as replaced when the ordered log appears.
+	both := len(logs) == 2
+	if both && logs[0].id == "" && logs[1].id != "" {
+		entries[0].PartitionID, entries[0].Offset = logs[1].id, logs[1].next
+	}
+	results, err := r.fetch(ctx, wait, entries)
 	if err != nil {
-		return FetchResult{}, err
+		return nil, err
 	}
-	result := results[0]
-	if errors.Is(result.Err, ErrPartitionReplaced) {
-		p.id, p.next = "", result.LogStart
+	if both && results[0].PartitionID == results[1].PartitionID {
+		results[0], logs[0].id, logs[0].next = FetchResult{}, "", 0
 	}
-	p.id, p.end = cmp.Or(result.PartitionID, p.id), result.HighWatermark
-	return result, nil
+	for i, p := range logs {
+		result := results[i]
+		if errors.Is(result.Err, ErrPartitionReplaced) {
+			p.id, p.next = "", result.LogStart
+		}
+		p.id, p.end, p.unordered = cmp.Or(result.PartitionID, p.id), result.HighWatermark, p.unordered || result.Unordered
+	}
+	return results, nil
 }
 
 func (r *reader) entry(p *position, offset int64, maxBytes int) FetchEntry {
-	return FetchEntry{Queue: r.queue, Partition: p.name, PartitionID: p.id, Offset: offset, MaxBytes: maxBytes}
+	return FetchEntry{Queue: r.queue, Partition: p.name, Unordered: p.unordered, PartitionID: p.id, Offset: offset, MaxBytes: maxBytes}
 }
 
 func (r *reader) readQueue(ctx context.Context) error {
@@ -189,7 +221,8 @@ func (r *reader) followQueue(ctx context.Context) error {
 	var since time.Time
 	if r.options.FromEnd {
 		_, err := r.listRecent(ctx, func(p ChangedPartition) {
-			r.positions[p.Name] = position{name: p.Name, id: p.ID, next: p.LastOffset + 1, end: p.LastOffset + 1, lastWriteAt: p.LastWriteAt}
+			log := logName{p.Name, p.Unordered}
+			r.positions[log] = position{logName: log, id: p.ID, next: p.LastOffset + 1, end: p.LastOffset + 1, lastWriteAt: p.LastWriteAt}
 		})
 		if err != nil {
 			return err
@@ -202,7 +235,7 @@ func (r *reader) followQueue(ctx context.Context) error {
 			return err
 		}
 		r.floor = laterTime(r.floor, safeTime)
-		maps.DeleteFunc(r.positions, func(_ string, p position) bool { return p.settled(r.floor) })
+		maps.DeleteFunc(r.positions, func(_ logName, p position) bool { return p.settled(r.floor) })
 		since = r.floor.Add(-writeTimeLag)
 		for _, p := range r.positions {
 			if p.lastWriteAt.Before(since) {
@@ -269,7 +302,7 @@ func (r *reader) pass(ctx context.Context, since time.Time) (safeTime time.Time,
 		for _, p := range positions {
 			// A listing by write time can repeat a partition, and needs its position until the pass ends.
 			if r.options.Follow && (!since.IsZero() || !p.settled(safeTime)) {
-				r.positions[p.name] = *p
+				r.positions[p.logName] = *p
 			}
 		}
 		if after = page.next; after == "" {
@@ -282,11 +315,12 @@ func (r *reader) pass(ctx context.Context, since time.Time) (safeTime time.Time,
 func (r *reader) locate(ctx context.Context, partitions []ChangedPartition) ([]*position, error) {
 	var all, unknown []*position
 	for _, listed := range partitions {
-		p, known := r.positions[listed.Name]
+		log := logName{listed.Name, listed.Unordered}
+		p, known := r.positions[log]
 		end := listed.LastOffset + 1
 		// Offsets start at 0 again in a partition that was deleted and created anew.
 		if !known || listed.ID != p.id || end < p.next {
-			p = position{name: listed.Name, next: listed.LogStart, notBefore: r.floor}
+			p = position{logName: log, next: listed.LogStart, notBefore: r.floor}
 			if listed.LastWriteAt.Before(r.floor.Add(-writeTimeLag)) {
 				p.next = end
 			}

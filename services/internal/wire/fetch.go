@@ -136,7 +136,11 @@ func AppendFetchResponse(dst []byte, results []FetchResult, paused bool) []byte 
 			dst = append(dst, ',')
 		}
 		dst = AppendString(append(dst, `{"queue":`...), r.Queue)
-		dst = appendPartition(dst, r.Partition)
+		partition := r.Partition
+		if r.PartitionID.UUID[6] == unorderedByte { // an entry without "ordered" reads that log if there is no other
+			partition = StoredName(UserName(partition), false)
+		}
+		dst = appendPartition(dst, partition)
 		dst = append(append(append(dst, `,"records":[`...), r.Records...), ']')
 		if r.PartitionID.Valid {
 			dst = append(AppendUUID(append(dst, `,"partitionId":"`...), r.PartitionID.UUID), '"')
