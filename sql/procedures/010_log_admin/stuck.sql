@@ -256,7 +256,8 @@ BEGIN
     WHERE p.id = (
         SELECT n.id FROM queen.log_logs_named_v1(v_id, p_partition) AS n
         CROSS JOIN LATERAL queen.log_skip_cursor_v1(n.id, p_group, p_offset) AS c
-        ORDER BY (queen.log_head_v1(c, n.log_start, n.last_offset) = p_offset) IS NOT TRUE, num_nonnulls(c.halted_offset, c.retry_at, c.worker_id) = 0,
+        ORDER BY (queen.log_head_v1(c, n.log_start, n.last_offset) = p_offset) IS NOT TRUE,
+                 p_offset IS NULL AND num_nonnulls(c.halted_offset, c.retry_at, c.worker_id) = 0,
                  queen.log_unordered_v1(n.id)
         LIMIT 1)
     FOR KEY SHARE;
