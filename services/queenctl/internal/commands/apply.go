@@ -44,6 +44,7 @@ webhooks, as the documents of a file say.
   start-at: beginning    # or end, or a time
   limits:                # they stay if this is omitted; {} removes them
     partitionRatePerSecond: 5
+    maxRunning: 20
   ---
   kind: Webhook
   name: shipping         # its group

@@ -53,6 +53,10 @@ func newGroupList(a *app) *cobra.Command {
 				output.Column{Header: "CONSUMERS", Path: "consumers"},
 				output.Column{Header: "RATE", Path: "limits.ratePerSecond", Wide: true},
 				output.Column{Header: "PARTITION RATE", Path: "limits.partitionRatePerSecond", Wide: true},
+				output.Column{Header: "SHARE RATE", Path: "limits.shareRatePerSecond", Wide: true},
+				output.Column{Header: "RUNNING", Path: "running", Wide: true},
+				output.Column{Header: "MAX RUNNING", Path: "limits.maxRunning", Wide: true},
+				output.Column{Header: "SHARE MAX RUNNING", Path: "limits.shareMaxRunning", Wide: true},
 			)
 		},
 	}
@@ -77,6 +81,9 @@ func (a *app) withConsumers(ctx context.Context, queue string, rows iter.Seq2[cl
 		}
 		if group.Limits != (client.Limits{}) {
 			row.Raw = withMember(row.Raw, "limits", group.Limits)
+		}
+		if group.Limits.MaxRunning > 0 {
+			row.Raw = withMember(row.Raw, "running", group.Running)
 		}
 	})
 }
@@ -128,7 +135,7 @@ func newGroupDescribe(a *app) *cobra.Command {
 				})
 			})
 			return printList(a, list, window, cursorColumns(
-				output.Column{Header: "QUEUE", Path: "queue"}, output.Column{Header: "PARTITION", Path: "partition"})...)
+				output.Column{Header: "QUEUE", Path: "queue"}, partitionColumn("PARTITION", "partition"))...)
 		},
 	}
 	addNameFlag(cmd, &queue, "queue", "only this queue")
@@ -244,7 +251,7 @@ func newLag(a *app) *cobra.Command {
 		err := printList(a, list, listWindow{},
 			output.Column{Header: "GROUP", Path: "consumer_group"},
 			output.Column{Header: "QUEUE", Path: "queue_name"},
-			output.Column{Header: "PARTITION", Path: "partition_name"},
+			partitionColumn("PARTITION", "partition_name"),
 			output.Column{Header: "PENDING", Path: "offset_lag"},
 			output.Column{Header: "LAG", Path: "time_lag_seconds", Format: output.Seconds},
 			output.Column{Header: "OLDEST", Path: "oldest_unconsumed_at", Format: output.Time, Wide: true},

@@ -101,7 +101,7 @@ func newDLQList(a *app) *cobra.Command {
 		return printList(a, list, window,
 			output.Column{Header: "ID", Path: "id"},
 			output.Column{Header: "QUEUE", Path: "queue"},
-			output.Column{Header: "PARTITION", Path: "partition"},
+			partitionColumn("PARTITION", "partition"),
 			output.Column{Header: "GROUP", Path: "consumerGroup"},
 			output.Column{Header: "PARTITION_ID", Path: "partitionId", Wide: true},
 			output.Column{Header: "TXN", Path: "transactionId", Wide: true},

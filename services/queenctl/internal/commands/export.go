@@ -27,9 +27,9 @@ func newExport(a *app) *cobra.Command {
 		Use:   "export QUEUE",
 		Short: "Write the messages of a queue as JSON Lines",
 		Long: `Write the stored messages of a queue as JSON Lines, for "import". Each line has
-queue, partition, transactionId, offset, createdAt, data, and headers if there
-are any. Each partition is in order. Payloads keep their bytes, except that line
-breaks between their tokens become spaces.
+queue, partition, transactionId, offset, createdAt, data, headers if there are
+any, and "ordered": false for an unordered message. Each partition is in order.
+Payloads keep their bytes, except that line breaks between their tokens become spaces.
 
 export consumes nothing, and ends after the messages that were stored when it
 began. A file appears only when it is complete. If the queue's delayedProcessing

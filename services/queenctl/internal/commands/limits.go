@@ -3,18 +3,20 @@ package commands
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
 )
 
 func newLimits(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "limits",
-		Short: "Set, show and delete the rate limits of a group",
+		Short: "Set, show and delete the limits of a group",
 		Example: `  queenctl limits set calls --cg crm --partition-rate 5
   queenctl limits get calls --cg crm`,
 	}
@@ -41,10 +43,12 @@ func newLimitsSet(a *app) *cobra.Command {
 	var limits client.Limits
 	cmd := &cobra.Command{
 		Use:   "set QUEUE",
-		Short: "Replace the rate limits of a group",
-		Long: `Limit the messages that a group gets: as a whole, in each partition, or both. The limits
-hold over all brokers, and count redeliveries. A limit that you leave out is removed.`,
+		Short: "Replace the limits of a group",
+		Long: `Limit how fast a group gets messages, and how many it runs at once. A share is the prefix
+before the queue's fairnessSeparator, or else the partition. The limits hold over all
+brokers, and count redeliveries. A limit that you leave out is removed.`,
 		Example: `  queenctl limits set calls --cg crm --rate 100 --partition-rate 5
+  queenctl limits set exports --cg worker --max-running 20 --share-max-running 3
   queenctl limits set digests --cg mailer --partition-rate 0.1 --allow-new`,
 	}
 	f := cmd.Flags()
@@ -52,13 +56,17 @@ hold over all brokers, and count redeliveries. A limit that you leave out is rem
 	f.IntVar(&limits.Burst, "burst", 0, "how many of them may come at once (default one second's worth)")
 	f.Float64Var(&limits.PartitionRatePerSecond, "partition-rate", 0, "messages per second for each partition")
 	f.IntVar(&limits.PartitionBurst, "partition-burst", 0, "how many of them may come at once (default one second's worth)")
+	f.Float64Var(&limits.ShareRatePerSecond, "share-rate", 0, "messages per second for each share")
+	f.IntVar(&limits.ShareBurst, "share-burst", 0, "how many of them may come at once (default one second's worth)")
+	f.IntVar(&limits.MaxRunning, "max-running", 0, "messages that the whole group runs at once, from 1 to 10000")
+	f.IntVar(&limits.ShareMaxRunning, "share-max-running", 0, "messages that each share runs at once, from 1 to 10000")
 	allowNew := f.Bool("allow-new", false, "accept a group that does not exist yet")
 	return a.onGroupOfQueue(cmd, func(scope client.Scope) (none client.GroupLimits, _ error) {
-		if !f.Changed("rate") && !f.Changed("partition-rate") {
-			return none, usagef("give --rate, --partition-rate or both; 'queenctl limits delete' removes the limits")
+		if !slices.ContainsFunc([]string{"rate", "partition-rate", "share-rate", "max-running", "share-max-running"}, f.Changed) {
+			return none, usagef("give at least one of --rate, --partition-rate, --share-rate, --max-running and --share-max-running; 'queenctl limits delete' removes the limits")
 		}
 		// The SDK would take a zero for no limit.
-		for _, name := range []string{"rate", "burst", "partition-rate", "partition-burst"} {
+		for _, name := range []string{"rate", "burst", "partition-rate", "partition-burst", "share-rate", "share-burst", "max-running", "share-max-running"} {
 			text := f.Lookup(name).Value.String()
 			if n, _ := strconv.ParseFloat(text, 64); f.Changed(name) && (n <= 0 || math.IsNaN(n) || math.IsInf(n, 0)) {
 				return none, usagef("--%s is %s; it must be a number above 0, and 'queenctl pause' stops deliveries", name, text)
@@ -75,7 +83,7 @@ hold over all brokers, and count redeliveries. A limit that you leave out is rem
 }
 
 func newLimitsGet(a *app) *cobra.Command {
-	cmd := &cobra.Command{Use: "get QUEUE", Short: "Show the rate limits of a group", Example: "  queenctl limits get calls --cg crm"}
+	cmd := &cobra.Command{Use: "get QUEUE", Short: "Show the limits of a group", Example: "  queenctl limits get calls --cg crm"}
 	return a.onGroupOfQueue(cmd, func(scope client.Scope) (client.GroupLimits, error) {
 		if err := a.checkNames(cmd.Context(), scope); err != nil {
 			return client.GroupLimits{}, err
@@ -85,7 +93,7 @@ func newLimitsGet(a *app) *cobra.Command {
 }
 
 func newLimitsDelete(a *app) *cobra.Command {
-	cmd := &cobra.Command{Use: "delete QUEUE", Short: "Remove the rate limits of a group", Example: "  queenctl limits delete calls --cg crm"}
+	cmd := &cobra.Command{Use: "delete QUEUE", Short: "Remove the limits of a group", Example: "  queenctl limits delete calls --cg crm"}
 	return a.onGroupOfQueue(cmd, func(scope client.Scope) (client.GroupLimits, error) {
 		if err := a.checkNames(cmd.Context(), scope); err != nil {
 			return client.GroupLimits{}, err
@@ -103,8 +111,15 @@ func describeLimits(l client.Limits) string {
 	}
 	add(l.RatePerSecond, l.Burst, "")
 	add(l.PartitionRatePerSecond, l.PartitionBurst, " in each partition")
+	add(l.ShareRatePerSecond, l.ShareBurst, " in each share")
+	if l.MaxRunning > 0 {
+		parts = append(parts, "at most "+output.Counted(l.MaxRunning, "running message"))
+	}
+	if l.ShareMaxRunning > 0 {
+		parts = append(parts, "at most "+output.Counted(l.ShareMaxRunning, "running message")+" in each share")
+	}
 	if len(parts) == 0 {
-		return "no rate limits"
+		return "no limits"
 	}
 	return strings.Join(parts, " and ")
 }

@@ -74,7 +74,7 @@ var replayColumn = output.Column{Header: "REPLAY_OF", Path: "replayOf.transactio
 func messageColumns() []output.Column {
 	return []output.Column{
 		{Header: "QUEUE", Path: "queue"},
-		{Header: "PARTITION", Path: "partition"},
+		partitionColumn("PARTITION", "partition"),
 		{Header: "OFFSET", Path: "offset"},
 		{Header: "PARTITION_ID", Path: "partitionId", Wide: true},
 		{Header: "TXN", Path: "transactionId"},
@@ -132,7 +132,7 @@ func (a *app) listMessages(ctx context.Context, filter client.MessageFilter, gro
 	}
 	list := func(f client.MessageFilter) messageList {
 		if f.Queue != "" && f.Partition != "" && f == (client.MessageFilter{Queue: f.Queue, Partition: f.Partition}) {
-			return a.client.PartitionMessages(ctx, f.Queue, f.Partition)
+			return a.partitionMessages(ctx, f.Queue, f.Partition)
 		}
 		return a.client.Messages(ctx, f)
 	}
@@ -174,7 +174,7 @@ func newMessagesGet(a *app) *cobra.Command {
 			}
 			return a.out.Object(message.Raw,
 				output.Column{Header: "Queue", Path: "queue"},
-				output.Column{Header: "Partition", Path: "partition"},
+				partitionColumn("Partition", "partition"),
 				output.Column{Header: "Offset", Path: "offset"},
 				output.Column{Header: "Transaction", Path: "transactionId"},
 				output.Column{Header: "Replay of", Path: "replayOf.transactionId"},

@@ -19,6 +19,8 @@ type groupPosition struct {
 	// next is the first unacknowledged offset, and afterLease the first that no live lease covers.
 	next, afterLease int64
 	dead             map[int64]bool
+	// alone says that no other group reads the partition.
+	alone bool
 }
 
 func (p *groupPosition) status(offset int64) string {
@@ -33,9 +35,35 @@ func (p *groupPosition) status(offset int64) string {
 	return "completed"
 }
 
+// unorderedStatus is status for an unordered message, which the group may have passed although it is beyond next.
+func (a *app) unorderedStatus(ctx context.Context, p *groupPosition, m client.StoredMessage, group string) (string, error) {
+	switch {
+	case p.dead[m.Offset]:
+		return "dead_letter", nil
+	case m.Offset < p.next || m.Status == "completed":
+		return "completed", nil
+	case p.alone && m.Status != "dead_letter":
+		return m.Status, nil
+	}
+	detail, err := a.client.UnorderedMessageAt(ctx, m.Queue, m.Partition, m.Offset)
+	if errors.Is(err, client.ErrNotFound) { // deleted meanwhile
+		return m.Status, nil
+	}
+	for _, reader := range gjson.GetBytes(detail.Raw, "consumerGroups").Array() {
+		switch {
+		case reader.Get("name").Str != group:
+		case reader.Get("consumed").Bool():
+			return "completed", nil
+		case reader.Get("leaseExpiresAt").Type == gjson.String:
+			return "processing", nil
+		}
+	}
+	return "pending", err
+}
+
 // readGroupPosition returns nil if the group does not read the partition.
 func (a *app) readGroupPosition(ctx context.Context, scope client.Scope) (*groupPosition, error) {
-	partition, err := a.client.Partition(ctx, scope.Queue, scope.Partition)
+	partition, err := a.partitionLog(ctx, scope)
 	i := slices.IndexFunc(partition.Groups, func(c client.Cursor) bool { return c.Group == scope.Group })
 	if errors.Is(err, client.ErrNotFound) {
 		err = nil // deleted meanwhile
@@ -43,7 +71,7 @@ func (a *app) readGroupPosition(ctx context.Context, scope client.Scope) (*group
 	if i < 0 {
 		return nil, err
 	}
-	position := &groupPosition{next: partition.Groups[i].NextOffset, dead: map[int64]bool{}}
+	position := &groupPosition{next: partition.Groups[i].NextOffset, dead: map[int64]bool{}, alone: len(partition.Groups) == 1}
 	if end := gjson.GetBytes(partition.Raw, "groups").Array()[i].Get("leaseEndOffset"); end.Type == gjson.Number {
 		position.afterLease = end.Int() + 1
 	}
@@ -54,7 +82,7 @@ func (a *app) readGroupPosition(ctx context.Context, scope client.Scope) (*group
 		if err != nil {
 			return nil, err
 		}
-		if dead.Offset != nil {
+		if dead.Offset != nil && dead.Unordered == partition.Unordered {
 			position.dead[*dead.Offset] = true
 		}
 	}
@@ -77,7 +105,7 @@ func (a *app) messagesOfGroup(ctx context.Context, filter client.MessageFilter, 
 		for m, err := range list(filter) {
 			position, known := positions[m.PartitionID]
 			if !known && slices.Contains(scopes, client.Scope{Queue: m.Queue, Group: group}) {
-				position, err = a.readGroupPosition(ctx, client.Scope{Queue: m.Queue, Partition: m.Partition, Group: group})
+				position, err = a.readGroupPosition(ctx, client.Scope{Queue: m.Queue, Partition: m.Partition, Unordered: m.Unordered, Group: group})
 				positions[m.PartitionID] = position
 			}
 			if err != nil {
@@ -87,9 +115,16 @@ func (a *app) messagesOfGroup(ctx context.Context, filter client.MessageFilter, 
 			if position == nil || m.OnlyGroup != "" && m.OnlyGroup != group {
 				continue
 			}
-			m.Status = position.status(m.Offset)
-			if group == client.SQSGroup && m.SQSStatus != "" {
+			switch {
+			case group == client.SQSGroup && m.SQSStatus != "":
 				m.Status = m.SQSStatus
+			case bool(m.Unordered):
+				if m.Status, err = a.unorderedStatus(ctx, position, m, group); err != nil {
+					yield(m, err)
+					return
+				}
+			default:
+				m.Status = position.status(m.Offset)
 			}
 			m.Raw = withMember(withMember(m.Raw, "status", m.Status), "consumerGroup", group)
 			if (wanted == "" || wanted == m.Status) && !yield(m, nil) {

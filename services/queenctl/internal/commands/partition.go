@@ -43,7 +43,7 @@ func newPartitionList(a *app) *cobra.Command {
 
 func partitionColumns(first ...output.Column) []output.Column {
 	return append(first,
-		output.Column{Header: "NAME", Path: "name"},
+		partitionColumn("NAME", "name"),
 		output.Column{Header: "MESSAGES", Path: "messages"},
 		output.Column{Header: "PENDING", Path: "pending"},
 		output.Column{Header: "LAG", Path: "lagSeconds", Format: output.Seconds},
@@ -56,21 +56,28 @@ func partitionColumns(first ...output.Column) []output.Column {
 }
 
 func newPartitionDescribe(a *app) *cobra.Command {
-	return &cobra.Command{
+	var scope client.Scope
+	cmd := &cobra.Command{
 		Use:     "describe QUEUE PARTITION",
 		Short:   "Show a partition and the position of each group in it",
 		Example: `  queenctl partition describe orders customer-7`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			partition, err := a.client.Partition(cmd.Context(), args[0], args[1])
+			scope.Queue, scope.Partition = args[0], args[1]
+			partition, err := a.partitionLog(cmd.Context(), scope)
 			if err != nil {
-				return a.explainNotFound(cmd.Context(), client.Scope{Queue: args[0], Partition: args[1]}, err)
+				return a.explainMissingLog(cmd.Context(), scope, err)
+			}
+			if both, err := a.hasSecondLog(cmd.Context(), partition); err != nil {
+				return err
+			} else if both {
+				a.hint("the partition also has unordered messages; --unordered shows those")
 			}
 			if slices.ContainsFunc(partition.Groups, func(c client.Cursor) bool { return c.LeaseExpiries > 0 }) {
 				a.hintAtExpiringLease(args[0])
 			}
 			err = a.out.Object(partition.Raw,
 				output.Column{Header: "Queue", Path: "queue"},
-				output.Column{Header: "Partition", Path: "name"},
+				partitionColumn("Partition", "name"),
 				output.Column{Header: "ID", Path: "id"},
 				output.Column{Header: "Messages", Path: "messages"},
 				output.Column{Header: "First offset", Path: "firstOffset"},
@@ -84,9 +91,15 @@ func newPartitionDescribe(a *app) *cobra.Command {
 			if err := a.out.Printf("\n"); err != nil {
 				return err
 			}
-			return a.out.Rows(partition.Raw, "groups", cursorColumns(output.Column{Header: "GROUP", Path: "consumerGroup"})...)
+			columns := cursorColumns(output.Column{Header: "GROUP", Path: "consumerGroup"})
+			if partition.Unordered {
+				columns = slices.Insert(columns, 2, output.Column{Header: "RUNNING", Path: "leasedMessages"}, output.Column{Header: "HELD", Path: "heldMessages"})
+			}
+			return a.out.Rows(partition.Raw, "groups", columns...)
 		},
 	}
+	cmd.Flags().BoolVar((*bool)(&scope.Unordered), "unordered", false, "show the unordered messages of a partition that also has ordered ones")
+	return cmd
 }
 
 // cursorStateCell has the state that stuck shows for a lease that keeps expiring or a handler that runs for long. The API calls those leased or pending.

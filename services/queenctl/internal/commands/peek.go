@@ -19,6 +19,7 @@ const defaultPeekLimit = 10
 type recordLine struct {
 	Queue         string            `json:"queue"`
 	Partition     string            `json:"partition"`
+	Unordered     client.Unordered  `json:"ordered,omitempty"`
 	TransactionID string            `json:"transactionId"`
 	Offset        int64             `json:"offset"`
 	CreatedAt     time.Time         `json:"createdAt"`
@@ -28,7 +29,7 @@ type recordLine struct {
 }
 
 func lineOfRecord(r *client.Record) recordLine {
-	return recordLine{r.Queue, r.Partition, r.TransactionID, r.Offset, r.CreatedAt, r.Headers, r.ReplayOf, r.Data}
+	return recordLine{r.Queue, r.Partition, r.Unordered, r.TransactionID, r.Offset, r.CreatedAt, r.Headers, r.ReplayOf, r.Data}
 }
 
 func newPeek(a *app) *cobra.Command {
@@ -54,6 +55,9 @@ code is 4 if there is no message.`,
 			if read.From, read.FromEnd = from.at, from.end; cmd.Flags().Changed("offset") {
 				read.Offset = &offset
 			}
+			if read.Unordered && read.Offset == nil {
+				return errUnorderedWithoutOffset
+			}
 			if read.Follow && !cmd.Flags().Changed("limit") {
 				limit = 0
 			}
@@ -65,6 +69,7 @@ code is 4 if there is no message.`,
 	f.StringVar(&read.Partition, "partition", "", "read only this partition")
 	f.Var(&from, "from", startUsage)
 	f.Int64Var(&offset, "offset", 0, "start at this offset of --partition")
+	addUnorderedOffset(cmd, &read.Unordered)
 	f.BoolVarP(&read.Follow, "follow", "f", false, "wait for new messages")
 	cmd.MarkFlagsMutuallyExclusive("from", "offset")
 	return cmd
@@ -74,8 +79,10 @@ func (a *app) peek(ctx context.Context, queue string, read client.ReadOptions, l
 	if limit < 0 {
 		return usagef("-n must not be negative")
 	}
+	partition := partitionColumn("PARTITION", "partition")
+	partition.Max = 52
 	list := a.out.List(
-		output.Column{Header: "PARTITION", Path: "partition", Max: 40},
+		partition,
 		output.Column{Header: "OFFSET", Path: "offset"},
 		output.Column{Header: "CREATED", Path: "createdAt", Format: output.Time},
 		output.Column{Header: "TRANSACTION", Path: "transactionId", Wide: true},

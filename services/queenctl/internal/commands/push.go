@@ -35,6 +35,7 @@ unknown member is a bad record.
 ` + loadHelp,
 		Example: `  queenctl push orders --data '{"id":1}'
   queenctl push orders -f orders.csv --partition-key customer --json-columns cents
+  queenctl push emails -f emails.jsonl --unordered
   queenctl push reminders --data '{"cart":7}' --delay 30m
   tail -f events.jsonl | queenctl push events --header source=web`,
 	}
@@ -44,8 +45,9 @@ unknown member is a bad record.
 	traceID := f.String("trace-id", "", "`id` to store in the header "+load.TraceIDHeader+" of every message")
 	f.StringVar(&mapping.Partition, "partition", "", "`name` of the partition for records that name none (default Default)")
 	f.StringVar(&mapping.PartitionKey, "partition-key", "", "`path` of the field or column that names the partition, such as user.id")
+	f.BoolVar((*bool)(&mapping.Unordered), "unordered", false, "push the messages without order, so that none waits for another")
 	f.StringVar(&mapping.TransactionID, "transaction-id", "", "`id` of the first message; the others get ID-2, ID-3 and so on")
-	f.BoolVar(&mapping.Wrapped, "wrapped", false, "each record has data, and may have partition, transactionId, headers, and delayMs or deliverAt")
+	f.BoolVar(&mapping.Wrapped, "wrapped", false, "each record has data, and may have partition, ordered, transactionId, headers, and delayMs or deliverAt")
 	timeflag.DurationVar(f, &mapping.Delay, "delay", 0, "deliver each message after this long, such as 90s or 2d")
 	deliverAt := f.String("deliver-at", "", "deliver the messages at this `time`: RFC 3339, a date, Unix seconds or \"in 5m\"")
 	cmd.MarkFlagsMutuallyExclusive("delay", "deliver-at")
@@ -102,10 +104,11 @@ func newImport(a *app) *cobra.Command {
 		Use:   "import QUEUE",
 		Short: "Push the messages that export wrote",
 		Long: `Push the messages that export wrote, with their partitions, order, transaction ids,
-headers and payloads. They get new offsets and creation times. A message whose id
-the partition received within its dedup window is a duplicate. Exported messages that
-share an id are all stored: if the queue has a dedup window, the later ones get the
-id ID#OFFSET. Import the parts of one export together, so that they are told apart.
+headers and payloads. Unordered ones stay so. They get new offsets and creation times.
+A message whose id the partition received within its dedup window is a duplicate.
+Exported messages that share an id are all stored: if the queue has a dedup window,
+the later ones get the id ID#OFFSET. Import the parts of one export together, so that
+they are told apart.
 
 ` + loadHelp,
 		Example: `  queenctl import orders -f orders.jsonl

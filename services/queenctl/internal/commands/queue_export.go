@@ -26,7 +26,7 @@ func newQueueExport(a *app) *cobra.Command {
 		Long: `Write the definitions of the named queues, or of all, as the documents that "apply"
 reads. Each has the labels and all options, so it gives the same queue under any defaults.
 That of an SQS queue also has its attributes and tags. A document follows for each group with
-rate limits. The format is YAML unless -o names another. The exit code is 4 if there is no queue.
+limits. The format is YAML unless -o names another. The exit code is 4 if there is no queue.
 
 For the messages of a queue, see "queenctl export", and for its webhooks "webhook export".`,
 		Example: `  queenctl queue export > queues.yaml

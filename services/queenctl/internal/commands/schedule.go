@@ -29,7 +29,7 @@ func scheduleColumns() []output.Column {
 		{Header: "Cron", Path: "cron"},
 		{Header: "Timezone", Path: "timezone"},
 		{Header: "Every", Path: "everyMs", Format: interval},
-		{Header: "Partition", Path: "partition"},
+		partitionColumn("Partition", "partition"),
 		{Header: "Paused", Path: "paused"},
 		{Header: "Next", Path: "nextAt", Format: output.Time},
 		{Header: "Last", Path: "lastAt", Format: output.Time},

@@ -17,17 +17,19 @@ import (
 
 // seekFlags holds the flags of the commands that move cursors.
 type seekFlags struct {
-	cmd     *cobra.Command
-	to      string
-	offset  int64
-	dryRun  bool
-	confirm confirmFunc
+	cmd       *cobra.Command
+	to        string
+	offset    int64
+	unordered client.Unordered
+	dryRun    bool
+	confirm   confirmFunc
 }
 
 func addSeekFlags(cmd *cobra.Command) *seekFlags {
 	f := &seekFlags{cmd: cmd, confirm: addYes(cmd)}
 	addNameFlag(cmd, &f.to, "to", `"end", or a `+"`time`: "+timeflag.Forms)
 	cmd.Flags().Int64Var(&f.offset, "offset", 0, "offset of the next message to deliver, in one partition")
+	addUnorderedOffset(cmd, &f.unordered)
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count what the seek would skip and deliver again")
 	cmd.MarkFlagsMutuallyExclusive("to", "offset")
 	completeFlag(cmd, "to", cobra.FixedCompletions([]string{"beginning", "end"}, cobra.ShellCompDirectiveNoFileComp))
@@ -40,6 +42,8 @@ func (f *seekFlags) target(scope client.Scope) (client.SeekTarget, error) {
 		return client.SeekTarget{}, usagef("--offset needs --partition")
 	case hasOffset:
 		return client.ToOffset(f.offset), nil
+	case bool(f.unordered):
+		return client.SeekTarget{}, errUnorderedWithoutOffset
 	case f.to == "":
 		return client.SeekTarget{}, usagef(`--to is required: "end", or %s`, timeflag.Forms)
 	case timeflag.IsEnd(f.to):
@@ -61,6 +65,7 @@ func (a *app) seek(ctx context.Context, scope client.Scope, f *seekFlags) error 
 	if err != nil {
 		return err
 	}
+	scope.Unordered = f.unordered
 	preview, err := a.client.PreviewSeek(ctx, scope, target)
 	if err != nil {
 		return err

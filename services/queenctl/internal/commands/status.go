@@ -108,7 +108,7 @@ func (a *app) showQueueStatus(ctx context.Context, queue string, partitions bool
 		a.out.Warnf("the queue has more partitions than this; 'queenctl partition list' lists all")
 	}
 	return a.out.Rows(status, "partitions",
-		output.Column{Header: "PARTITION", Path: "name"},
+		partitionColumn("PARTITION", "name"),
 		output.Column{Header: "MESSAGES", Path: "messages.total"},
 		output.Column{Header: "PENDING", Path: "messages.pending"},
 		output.Column{Header: "PROCESSING", Path: "messages.processing"},

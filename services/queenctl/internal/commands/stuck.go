@@ -25,7 +25,9 @@ func newStuck(a *app) *cobra.Command {
 		Short: "List the partitions in which a group makes no progress",
 		Long: `List the partitions that are halted, paused, waiting for a retry, expiring or running. Expiring
 means that three or more leases have expired in a row, as with a handler that is slower than its lease.
-Running means that a handler has outlasted the lease time, or 5 minutes, and may hang.`,
+Running means that a handler has outlasted the lease time, or 5 minutes, and may hang.
+
+An unordered message holds up no other, so each stuck one has a row of its own.`,
 		Example: `  queenctl stuck
   queenctl stuck orders --cg billing --state halted`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -47,7 +49,7 @@ Running means that a handler has outlasted the lease time, or 5 minutes, and may
 			return printList(a, list, window,
 				output.Column{Header: "QUEUE", Path: "queue"},
 				output.Column{Header: "GROUP", Path: "consumerGroup"},
-				output.Column{Header: "PARTITION", Path: "partition"},
+				partitionColumn("PARTITION", "partition"),
 				output.Column{Header: "STATE", Path: "state", Color: output.StateColor},
 				output.Column{Header: "OFFSET", Path: "offset"},
 				output.Column{Header: "ATTEMPTS", Path: "attempts"},
@@ -75,7 +77,7 @@ func (a *app) hintAtExpiringLease(queue string) {
 }
 
 func (a *app) hintAtLongHandler() {
-	a.hint("a handler runs for long and holds up its partition; if it hangs, restart its worker or use 'queenctl skip', and give the handler a timeout")
+	a.hint("a handler runs for long, and ordered messages behind it wait; if it hangs, restart its worker or use 'queenctl skip', and give the handler a timeout")
 }
 
 func newPause(a *app) *cobra.Command {
@@ -134,7 +136,7 @@ func newResume(a *app) *cobra.Command {
 		Short: "End a pause, and retry halted or waiting partitions",
 		Long: `End the pause of a group, and retry all its halted partitions. With --waiting, also end its
 retry delays, as after a repair. With --partition, end the pause, halt or retry delay of
-that partition.`,
+that partition, and retry all its stuck unordered messages.`,
 		Example: `  queenctl resume orders --cg billing --waiting
   queenctl resume orders --cg billing --partition customer-7`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -190,7 +192,10 @@ func newSkip(a *app) *cobra.Command {
 		Short: "Dead-letter the message at the head of a partition",
 		Long: `Dead-letter the message at which a partition is halted or waits, or else its next one,
 so that the group continues. With the --offset that 'queenctl stuck' shows, repeating
-the command cannot skip a second message. The exit code is 4 if no message is pending.`,
+the command cannot skip a second message. The exit code is 4 if no message is pending.
+
+Among unordered messages, --offset selects any that is stuck. If the partition also has
+ordered ones, add --unordered.`,
 		Example: `  queenctl skip orders --cg billing --partition customer-7 --dry-run
   queenctl skip orders --cg billing --partition customer-7 --offset 42 --yes`,
 	}
@@ -199,20 +204,31 @@ the command cannot skip a second message. The exit code is 4 if no message is pe
 	addNameFlag(cmd, &scope.Partition, "partition", "the partition (required)")
 	_ = cmd.MarkFlagRequired("partition") // fails only for an unknown flag
 	offset := cmd.Flags().Int64("offset", 0, "skip only if the message at the head has this offset")
+	cmd.Flags().BoolVar((*bool)(&scope.Unordered), "unordered", false, "skip an unordered message; needed if the partition also has ordered ones")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only show which message would be skipped")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		scope.Queue = args[0]
 		if err := confirm("dead-letter the next message of %s", describeScope(scope)); err != nil && !*dryRun {
 			return err
 		}
-		head, err := a.headOffset(cmd.Context(), scope)
-		switch {
-		case err != nil:
+		offsets, err := a.skippable(cmd.Context(), &scope, cmd.Flags().Changed("unordered"))
+		if err != nil {
 			return err
-		case cmd.Flags().Changed("offset") && head != *offset:
-			return usagef("the message at the head has offset %d, not %d; nothing was skipped", head, *offset)
+		}
+		head := offsets[0]
+		if cmd.Flags().Changed("offset") {
+			head = *offset
+		}
+		switch {
+		case bool(scope.Unordered) && !slices.Contains(offsets, head):
+			return usagef("the unordered message at offset %d is not stuck; nothing was skipped; see 'queenctl stuck'", head)
+		case !slices.Contains(offsets, head):
+			return usagef("the message at the head has offset %d, not %d; nothing was skipped", offsets[0], head)
 		case *dryRun:
 			result := map[string]any{"dryRun": true, "queueName": scope.Queue, "consumerGroup": scope.Group, "partitionName": scope.Partition, "offset": head}
+			if scope.Unordered {
+				result["ordered"] = false
+			}
 			return a.out.Result(result, "Would skip offset %d for %s.", head, describeScope(scope))
 		}
 		skipped, err := a.client.Skip(cmd.Context(), scope, head)
@@ -227,19 +243,34 @@ the command cannot skip a second message. The exit code is 4 if no message is pe
 	return cmd
 }
 
-// headOffset returns the message that a skip would dead-letter, or errNothing.
-func (a *app) headOffset(ctx context.Context, scope client.Scope) (int64, error) {
-	partition, err := a.client.Partition(ctx, scope.Queue, scope.Partition)
+// skippable returns the offsets that a skip can dead-letter, with the default first, or errNothing. It sets
+// scope.Unordered to the kind of these messages. chosen says that the user has named the kind.
+func (a *app) skippable(ctx context.Context, scope *client.Scope, chosen bool) (offsets []int64, _ error) {
+	log, err := a.partitionLog(ctx, *scope)
 	if err != nil {
-		return 0, a.explainNotFound(ctx, scope, err)
+		return nil, a.explainMissingLog(ctx, *scope, err)
 	}
-	for _, cursor := range partition.Groups {
+	scope.Unordered = log.Unordered
+	for _, cursor := range log.Groups {
 		if cursor.Group == scope.Group && cursor.SkipOffset != nil {
-			return *cursor.SkipOffset, nil
-		}
-		if cursor.Group == scope.Group && cursor.Group == client.SQSGroup && cursor.Pending > 0 {
-			return 0, usagef("the group %s cannot skip; delete the message with an SQS client", client.SQSGroup)
+			offsets = append(offsets, *cursor.SkipOffset)
+		} else if cursor.Group == scope.Group && cursor.Group == client.SQSGroup && cursor.Pending > 0 {
+			return nil, usagef("the group %s cannot skip; delete the message with an SQS client", client.SQSGroup)
 		}
 	}
-	return 0, cmp.Or(a.checkNames(ctx, scope), errNothing)
+	for row, err := range a.client.Stuck(ctx, *scope, "") {
+		switch {
+		case err != nil:
+			return nil, a.explainNotFound(ctx, *scope, err)
+		case !bool(row.Unordered) || row.Offset == nil:
+		case bool(log.Unordered):
+			offsets = append(offsets, *row.Offset)
+		case !chosen: // Both kinds can have the same offset, so a guess could dead-letter a healthy message.
+			return nil, usagef("partition %q has ordered messages and stuck unordered ones; add --unordered or --unordered=false", scope.Partition)
+		}
+	}
+	if len(offsets) == 0 {
+		return nil, cmp.Or(a.checkNames(ctx, *scope), errNothing)
+	}
+	return offsets, nil
 }

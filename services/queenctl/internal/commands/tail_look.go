@@ -52,7 +52,7 @@ func (a *app) look(cmd *cobra.Command, pop client.PopOptions, flags *tailFlags) 
 	_, err := a.browse(cmd.Context(), source, b, func(r *client.Record) error {
 		return a.out.JSONLine(lineOfMessage(&client.Message{
 			ID: r.ID, PartitionID: r.PartitionID, TraceID: r.TraceID, ProducerSub: r.ProducerSub,
-			Queue: r.Queue, Partition: r.Partition, TransactionID: r.TransactionID, Offset: r.Offset,
+			Queue: r.Queue, Partition: r.Partition, Unordered: r.Unordered, TransactionID: r.TransactionID, Offset: r.Offset,
 			Data: r.Data, Headers: r.Headers, CreatedAt: r.CreatedAt, ReplayOf: r.ReplayOf, DeliveryAttempt: 1, Attempt: 1,
 			Group: lookGroup,
 		}))

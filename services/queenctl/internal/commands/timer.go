@@ -22,7 +22,7 @@ func timerColumns() []output.Column {
 	return []output.Column{
 		{Header: "Queue", Path: "queue"},
 		{Header: "Key", Path: "timerKey"},
-		{Header: "Partition", Path: "partition"},
+		partitionColumn("Partition", "partition"),
 		{Header: "Due", Path: "deliverAt", Format: output.Time},
 		{Header: "Attempts", Path: "attempts"},
 		{Header: "Last error", Path: "lastError", Max: 60},

@@ -45,7 +45,7 @@ func newTraces(a *app) *cobra.Command {
 			Example: "  queenctl traces by-name checkout-17",
 		}, "/api/v1/traces/by-name/%s", "traces", at, event,
 			output.Column{Header: "QUEUE", Path: "queue_name"},
-			output.Column{Header: "PARTITION", Path: "partition_name"},
+			partitionColumn("PARTITION", "partition_name"),
 			output.Column{Header: "TRANSACTION", Path: "transaction_id"},
 			output.Column{Header: "PARTITION-ID", Path: "partition_id", Wide: true},
 			data,

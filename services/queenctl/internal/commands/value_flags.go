@@ -52,9 +52,10 @@ func (a *app) readJSONValue(file string) (json.RawMessage, error) {
 func (a *app) addLaterMessage(cmd *cobra.Command) (read func(args []string) (client.Outgoing, error)) {
 	payload := a.addValue(cmd)
 	partition := cmd.Flags().String("partition", "", "`partition` of the message (default: Default)")
+	unordered := cmd.Flags().Bool("unordered", false, "push the message without order, so that it waits for no other")
 	headers := cmd.Flags().StringArray("header", nil, "`name=value` of a header of the message; may be repeated")
 	return func(args []string) (m client.Outgoing, err error) {
-		m = client.Outgoing{Queue: args[0], Partition: *partition}
+		m = client.Outgoing{Queue: args[0], Partition: *partition, Unordered: client.Unordered(*unordered)}
 		if m.Headers, err = parseHeaders(*headers); err != nil {
 			return m, err
 		}

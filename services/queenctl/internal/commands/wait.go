@@ -29,11 +29,12 @@ a message, as for a dead letter, or if it is halted or paused, and 2 if the time
 	addGroupFlag(cmd, &scope.Group)
 	addNameFlag(cmd, &scope.Partition, "partition", "wait only for this partition")
 	offset := f.Int64("offset", 0, "wait only for this message of the partition")
+	addUnorderedOffset(cmd, &scope.Unordered)
 	timeflag.DurationVar(f, &length, "for", client.DefaultWaitTimeout, "give up after this long, an hour at most")
 	allowSkipped := f.Bool("allow-skipped", false, "succeed even if the group has skipped messages")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		scope.Queue = args[0]
-		options := client.WaitOptions{Partition: scope.Partition, Timeout: max(length, 1)} // the SDK takes 0 for its default
+		options := client.WaitOptions{Partition: scope.Partition, Unordered: scope.Unordered, Timeout: max(length, 1)} // the SDK takes 0 for its default
 		if f.Changed("offset") {
 			options.Offset = offset
 		}
@@ -42,6 +43,8 @@ a message, as for a dead letter, or if it is halted or paused, and 2 if the time
 			return usagef("--for must be an hour at most")
 		case options.Offset != nil && scope.Partition == "":
 			return usagef("--offset needs --partition")
+		case options.Offset == nil && bool(scope.Unordered):
+			return errUnorderedWithoutOffset
 		}
 		// A misspelled group would wait in silence, or succeed at once in an empty queue.
 		if err := a.checkQueueOfNewGroup(cmd.Context(), client.Scope{Queue: scope.Queue, Group: scope.Group}); err != nil {
@@ -49,7 +52,7 @@ a message, as for a dead letter, or if it is halted or paused, and 2 if the time
 		}
 		state, err := a.client.Wait(cmd.Context(), scope.Queue, scope.Group, options)
 		if err != nil {
-			return a.explainNotFound(cmd.Context(), scope, err)
+			return a.explainMissingLog(cmd.Context(), scope, err)
 		}
 		result, _ := json.Marshal(map[string]any{"state": state}) // a string always encodes
 		if err := a.out.Result(json.RawMessage(result), "%s", state); err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/queenmq/queen/pkg/client/instant"
 )
 
-const wrappedMembers = "a message has data, and may have partition, transactionId, headers, and delayMs or deliverAt"
+const wrappedMembers = "a message has data, and may have partition, ordered, transactionId, headers, and delayMs or deliverAt"
 
 // TraceIDHeader carries a trace id, because the member of a push takes only a UUID, and none beside a delay.
 const TraceIDHeader = "traceId"
@@ -28,6 +28,8 @@ type Mapping struct {
 	Queue string
 	// Partition is for the records that name none.
 	Partition string
+	// Unordered is for the records that have no member "ordered".
+	Unordered client.Unordered
 	// PartitionKey is the path of the payload's member that names the partition, such as user.id.
 	PartitionKey string
 	// TransactionID is the id of the first record. The others get it with "-" and their number.
@@ -55,9 +57,17 @@ type message struct {
 	entry  entry
 }
 
+// log tells the ordered messages of a partition from its unordered ones, which have offsets and a dedup window of their own.
+func (m *message) log() string {
+	if m.Unordered {
+		return m.Partition + "\nunordered" // no name has a line break
+	}
+	return m.Partition
+}
+
 // message returns the message of the record with this number.
 func (m *Mapping) message(record json.RawMessage, number int) (_ *message, err error) {
-	out, payload := &message{Outgoing: client.Outgoing{Queue: m.Queue, Headers: m.Headers}}, record
+	out, payload := &message{Outgoing: client.Outgoing{Queue: m.Queue, Headers: m.Headers, Unordered: m.Unordered}}, record
 	if m.Wrapped {
 		if payload, err = out.unwrap(record); err != nil {
 			return nil, err
@@ -84,7 +94,7 @@ func (m *Mapping) message(record json.RawMessage, number int) (_ *message, err e
 			out.TransactionID = fmt.Sprintf("%s-%d", m.TransactionID, number)
 		}
 	}
-	out.entry = entry{place: cmp.Or(out.origin, uint64(number)), content: shortHash(record, out.Partition, out.TransactionID)}
+	out.entry = entry{place: cmp.Or(out.origin, uint64(number)), content: shortHash(record, out.log(), out.TransactionID)}
 	return out, nil
 }
 
@@ -104,6 +114,12 @@ func (m *message) unwrap(record json.RawMessage) (payload json.RawMessage, err e
 			payload = json.RawMessage(value.Raw)
 		case "partition":
 			m.Partition, err = name(key.Str, value)
+		case "ordered":
+			if value.IsBool() {
+				m.Unordered = value.Type == gjson.False
+			} else if value.Type != gjson.Null {
+				err = fmt.Errorf("%q must be true or false", key.Str)
+			}
 		case "transactionid":
 			m.TransactionID, err = name(key.Str, value)
 		case "headers":
@@ -138,7 +154,7 @@ func (m *message) unwrap(record json.RawMessage) (payload json.RawMessage, err e
 		return nil, errors.New(`"data" is missing; ` + wrappedMembers)
 	}
 	if m.offset != "" {
-		m.origin = shortHash(nil, queue, m.Partition, m.offset, createdAt)
+		m.origin = shortHash(nil, queue, m.log(), m.offset, createdAt)
 	}
 	return payload, nil
 }

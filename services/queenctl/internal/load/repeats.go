@@ -37,7 +37,7 @@ func (l *loader) distinctID(m *message) string {
 		return id
 	}
 	for {
-		key := shortHash(nil, m.Partition, id)
+		key := shortHash(nil, m.log(), id)
 		if origin, taken := l.origins[key]; !taken || origin == m.origin {
 			l.origins[key] = m.origin
 			return id

@@ -4,24 +4,32 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/queenmq/queen/pkg/client"
 )
 
-// limitOptions has each rate before its burst.
-var limitOptions = []option{
+// rateOptions has each rate before its burst.
+var rateOptions = []option{
 	{"ratePerSecond", nil, numberBetween(0.00001157, 1_000_000)},
 	{"burst", nil, integerUpTo(1, 1_000_000, 0)},
 	{"partitionRatePerSecond", nil, numberBetween(0.00001157, 1_000_000)},
 	{"partitionBurst", nil, integerUpTo(1, 1_000_000, 0)},
+	{"shareRatePerSecond", nil, numberBetween(0.00001157, 1_000_000)},
+	{"shareBurst", nil, integerUpTo(1, 1_000_000, 0)},
 }
+
+var limitOptions = slices.Concat(rateOptions, []option{
+	{"maxRunning", nil, integerUpTo(1, 10_000, 0)},
+	{"shareMaxRunning", nil, integerUpTo(1, 10_000, 0)},
+})
 
 // limits reads the key "limits" of a group, and fills in the default bursts as the broker does.
 func (p *parser) limits(f field) map[string]any {
 	set := p.known(p.fields(f.value, "limits", "partitionRatePerSecond: 5"), "limit", optionNames(limitOptions), func(string) string { return "" })
 	limits := p.options(set, limitOptions)
-	for i := 0; i < len(limitOptions); i += 2 {
-		rate, burst := limitOptions[i].name, limitOptions[i+1].name
+	for i := 0; i < len(rateOptions); i += 2 {
+		rate, burst := rateOptions[i].name, rateOptions[i+1].name
 		_, hasRate := limits[rate]
 		if perSecond, ok := limits[rate].(float64); ok && limits[burst] == nil {
 			limits[burst] = defaultBurst(perSecond)
@@ -41,6 +49,9 @@ func withoutDefaultBursts(l client.Limits) client.Limits {
 	}
 	if float64(l.PartitionBurst) == defaultBurst(l.PartitionRatePerSecond) {
 		l.PartitionBurst = 0
+	}
+	if float64(l.ShareBurst) == defaultBurst(l.ShareRatePerSecond) {
+		l.ShareBurst = 0
 	}
 	return l
 }
@@ -79,7 +90,7 @@ func (s *Step) applyLimits(ctx context.Context, c *client.Client) error {
 	return err
 }
 
-// GroupDefinition is the document of a group with rate limits, as [Parse] reads it.
+// GroupDefinition is the document of a group with limits, as [Parse] reads it.
 type GroupDefinition struct {
 	Kind   string        `json:"kind"`
 	Name   string        `json:"name"`
@@ -87,7 +98,7 @@ type GroupDefinition struct {
 	Limits client.Limits `json:"limits"`
 }
 
-// DefineLimits returns a document for each group of a queue that has rate limits.
+// DefineLimits returns a document for each group of a queue that has limits.
 func DefineLimits(ctx context.Context, c *client.Client, queue string) (definitions []GroupDefinition, _ error) {
 	for group, err := range c.Groups(ctx, client.GroupFilter{Queue: queue, Sort: "name"}) {
 		if err != nil {

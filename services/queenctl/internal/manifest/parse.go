@@ -49,7 +49,7 @@ type Document struct {
 	Queue string
 	// Position is the start-at or seek-to of a ConsumerGroup.
 	Position Position
-	// Limits are the rate limits of a ConsumerGroup, as float64. If they are nil, they stay as they are.
+	// Limits are the limits of a ConsumerGroup, as float64. If they are nil, they stay as they are.
 	Limits map[string]any
 
 	// SQS has the attributes and tags of a Queue. If it is nil, they stay as they are.

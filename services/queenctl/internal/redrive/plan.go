@@ -46,14 +46,15 @@ type Selection struct {
 // position identifies a message. The offset is -1 if the message never reached its partition.
 type position struct {
 	partition string
+	unordered client.Unordered
 	offset    int64
 }
 
 func positionOf(d client.DeadLetter) position {
 	if d.Offset == nil {
-		return position{d.Partition, -1}
+		return position{d.Partition, d.Unordered, -1}
 	}
-	return position{d.Partition, *d.Offset}
+	return position{d.Partition, d.Unordered, *d.Offset}
 }
 
 type entry struct {

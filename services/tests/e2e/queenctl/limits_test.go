@@ -15,7 +15,7 @@ func TestLimitsAreSetShownAndDeleted(t *testing.T) {
 	o.sh("limits set orders --cg crm --allow-new --rate 2.5 --partition-rate 0.1", 0)
 	require.Contains(t, o.sh("limits get orders --cg crm -o table", 0).stdout, "2.5 per second (burst 2) and a limit of 0.1 per second in each partition (burst 1)")
 	require.Contains(t, o.sh("cg list --queue orders -o json", 0).stdout, "partitionRatePerSecond")
-	require.Contains(t, o.sh("limits delete orders --cg crm -o table", 0).stdout, "no rate limits")
+	require.Contains(t, o.sh("limits delete orders --cg crm -o table", 0).stdout, "no limits")
 }
 
 func TestLimitsAreAppliedAndExported(t *testing.T) {
