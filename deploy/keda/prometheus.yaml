@@ -15,5 +15,5 @@ spec:
         serverAddress: http://prometheus-operated.monitoring:9090
         # Every maintainer exports the same number, hence max. With several cells, also select the label cell.
         query: max(queen_consumer_group_lag_partitions{queue="orders", group="billing"})
-        # The number of partitions that one pod works on at once.
+        # The number of partitions, or of unordered messages, that one pod works on at once.
         threshold: "4"

@@ -25,7 +25,8 @@ groups:
                log. GET /api/v1/dlq?queue=... lists the messages that it dead-lettered, and GET
                /api/v1/consumer-groups/<group>/queues/<queue>/stuck the partitions that are paused, halted or waiting,
                and those in which a handler runs for long, with its worker.
-            3. If all partitions lag while pops continue, add consumers or use larger batches.
+            3. If all partitions lag while pops continue, add consumers or use larger batches. That does not help a group
+               at one of its limits: see "Running messages" and GET /api/v1/consumer-groups/<group>/queues/<queue>/limits.
             4. If there are no pops, check that the consumer runs and that pop maintenance is off (GET
                /api/v1/system/maintenance).
             5. If the group will never read this queue again, give up its backlog with DELETE
@@ -40,7 +41,7 @@ groups:
           summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The group {{ $labels.group }} has {{ $value }} halted partitions in {{ $labels.queue }}."
           runbook_page: deploy/runbooks/halted-partitions.md#what-to-do
           runbook: |
-            A message has used up its retries or deliveries, and its partition waits for an operator.
+            A message has used up its retries or deliveries, and waits for an operator. So do the ordered messages behind it.
             1. GET /api/v1/consumer-groups/<group>/queues/<queue>/stuck?state=halted lists the partitions with their
                errors. Dashboard "Queen / Overview", "Halted partitions" shows when they halted.
             2. Fix the cause, then call POST /api/v1/consumer-groups/<group>/queues/<queue>/partitions/<partition>/resume
@@ -48,7 +49,7 @@ groups:
                a pause of the group, so first ask whoever has paused it.
             3. If a message can never succeed, dead-letter it with POST
                /api/v1/consumer-groups/<group>/queues/<queue>/partitions/<partition>/skip and {"offset":<offset>} from step 1, so
-               that a repeated request skips no other message.
+               that a repeated request skips no other message. If the row has "ordered":false, send that too.
       - alert: QueenLeasesExpiring
         expr: max by (cell, queue, group) (queen_consumer_group_expiring_partitions) > 0
         for: 1m
@@ -56,13 +57,13 @@ groups:
         annotations:
           summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The lease of the group {{ $labels.group }} keeps expiring in {{ $value }} partitions of {{ $labels.queue }}."
           runbook: |
-            A handler is slower than its lease, or crashes. The same messages run again and again, and later ones never do.
+            A handler is slower than its lease, or crashes. The same messages run again and again, and the ordered ones behind them never do.
             1. GET /api/v1/consumer-groups/<group>/queues/<queue>/stuck?state=expiring lists the partitions and their
                first messages.
             2. If the handler is slow, let it extend its lease, pop fewer messages, or raise the queue's leaseTime.
             3. If a message crashes it, dead-letter that with POST
                /api/v1/consumer-groups/<group>/queues/<queue>/partitions/<partition>/skip and {"offset":<offset>} from step 1.
-               The queue option maxDeliveries does that by itself.
+               If the row has "ordered":false, send that too. The queue option maxDeliveries does that by itself.
       - alert: QueenDeadLetters
         expr: max by (cell) (queen_dlq_depth) > min by (cell) (min_over_time(queen_dlq_depth[10m]))
         for: 0m
