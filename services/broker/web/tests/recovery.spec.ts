@@ -88,7 +88,7 @@ test("a group lists its workers, and says whose handler runs for long", async ({
 
   await page.goto(address("group", { queue, group: "worker" }));
   await expect(row(page, "Workers", name)).toContainText("ada");
-  await expect(page.getByRole("main")).toContainText("A handler that runs for long holds up 1 partition.");
+  await expect(page.getByRole("main")).toContainText("A handler runs for long in 1 partition.");
   await expect(row(page, "Partitions", "ada")).toContainText(`Leased by ${name}`);
   await expectAccessible(page);
 
@@ -111,7 +111,7 @@ test("sets, shows and removes the rate limits of a group", async ({ page }) => {
     await dialog.getByRole("button", { name: "Close" }).click();
   };
   await page.goto(address("group", { queue, group: "billing" }));
-  await main.getByRole("button", { name: "Rate limits" }).click();
+  await main.getByRole("button", { name: "Limits" }).click();
   await dialog.getByLabel("Burst for the group").fill("3");
   await expect(dialog).toContainText("The burst for the group needs a rate.");
   await dialog.getByLabel("Messages per second for the group").fill("0.01");
@@ -120,12 +120,12 @@ test("sets, shows and removes the rate limits of a group", async ({ page }) => {
   await save("for the group, and 5 per second for each partition.");
   await expect(main).toContainText("More consumers cannot exceed that.");
 
-  await main.getByRole("button", { name: "Rate limits" }).click();
+  await main.getByRole("button", { name: "Limits" }).click();
   await expect(rate).toHaveValue("5");
   await expect(dialog.getByLabel("Burst for each partition")).toHaveValue("");
   await expect(dialog.getByLabel("Burst for the group")).toHaveValue("3");
   for (const input of await dialog.getByRole("spinbutton").all()) await input.fill("");
-  await save("The group has no rate limits.");
+  await save("The group has no limits.");
   await expect(main).not.toContainText("More consumers cannot exceed that.");
 });
 

@@ -213,12 +213,36 @@ export interface paths {
         put?: never;
         /**
          * Ask whether the work on leased partitions should go on
-         * @description A consumer of long batches learns from this of a pause, a seek, a skip or a purge. It changes nothing.
+         * @description A consumer of long batches learns from this of a pause, a seek, a skip or a purge. It changes no lease. After `queen.ack`,
+         *     a check lets other consumers use a place of `maxRunning` at once.
          *
          *     With `held`, go on. With `paused`, acknowledge what is done and hand the next message back with the status `retry`. With `ended`,
          *     drop the partition's remaining messages.
          */
         post: operations["checkLeases"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/leases/shorten": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Hand back the unordered messages behind one that takes long
+         * @description Each lease ends after the message at `offset`, which stays leased. The later messages with its `partitionId` go to other
+         *     consumers at once, and do not count as delivered. A lease of ordered messages gets 400.
+         *
+         *     With `locked`, a transaction with `queen.ack` holds the messages; try again later. With `ended`, drop them all.
+         */
+        post: operations["shortenLeases"];
         delete?: never;
         options?: never;
         head?: never;
@@ -945,19 +969,19 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Read the rate limits of a group */
+        /** Read the limits of a group */
         get: operations["getLimits"];
         /**
-         * Replace the rate limits of a group
+         * Replace the limits of a group
          * @description In any interval of t seconds, at most `burst + rate × t` messages are delivered, over all brokers and with redeliveries.
-         *     At least one rate is required, and a burst needs its rate. The group need not exist yet. `__sqs__` is rejected.
+         *     At least one limit is required, and a burst needs its rate. The queue and the group need not exist yet. `__sqs__` is rejected.
          *
          *     A change applies at once, and the same limits again give no new burst. Deleting the group deletes them. After the database's clock
          *     is set back, a limit may let one message through early.
          */
         put: operations["setLimits"];
         post?: never;
-        /** Remove the rate limits of a group */
+        /** Remove the limits of a group */
         delete: operations["deleteLimits"];
         options?: never;
         head?: never;
@@ -2988,6 +3012,7 @@ export interface components {
                 queue: string;
                 /** @description The default is `Default`. */
                 partition?: string | number | null;
+                ordered?: components["schemas"]["Ordered"];
                 /** @description Any JSON value. Either this or `data` is required. */
                 payload?: unknown;
                 /** @description An alias of `payload`. */
@@ -3032,6 +3057,7 @@ export interface components {
             push_results: {
                 queue: string;
                 partition: string;
+                ordered?: components["schemas"]["Unordered"];
                 /**
                  * @description `duplicate` if no item was new.
                  * @enum {unknown}
@@ -3250,6 +3276,7 @@ export interface components {
             queue: string;
             /** @description At most 1024 bytes. The default is `Default`. */
             partition?: string | null;
+            ordered?: components["schemas"]["Ordered"];
             /** @description A second message with this id within the queue's dedup window is a duplicate. Generated if omitted. */
             transactionId?: string | null;
             payload: components["schemas"]["AnyJSON"];
@@ -3326,7 +3353,7 @@ export interface components {
              */
             conflationConflict?: true;
             /**
-             * @description The messages count against a rate limit. Begin them at once or hand them back.
+             * @description The messages count against a limit. Begin them at once or hand them back.
              * @constant
              */
             rateLimited?: true;
@@ -3343,6 +3370,7 @@ export interface components {
                 /** @constant */
                 code: "segment_corrupt";
                 partition: string;
+                ordered?: components["schemas"]["Unordered"];
                 /** Format: uuid */
                 partitionId: string;
                 offset: number;
@@ -3396,10 +3424,11 @@ export interface components {
             createdAt: string;
             /**
              * Format: uuid
-             * @description Acknowledge with this.
+             * @description Acknowledge with this. Unordered messages of one partition may have different ones.
              */
             partitionId: string;
             partition: string;
+            ordered?: components["schemas"]["Unordered"];
             leaseId: string;
             consumerGroup: string;
             /** @description How often a batch has been delivered from the same first message. One that a pop with `concurrent` got and handed back whole, without an error, does not count. */
@@ -3414,6 +3443,18 @@ export interface components {
             /** @description Only in a pop by labels. */
             queue?: string;
         };
+        /**
+         * @description The default is true. With false, the message neither waits for another one nor holds one up. Its partition still counts for shares,
+         *     pauses, purges and waits. Ordered and unordered messages are deduplicated separately.
+         */
+        Ordered: boolean | null;
+        /**
+         * @description Present for messages that were sent with `ordered: false`.
+         * @constant
+         */
+        Unordered: false;
+        /** @description False if the offset is that of an unordered message. It is not needed if the partition has no others. */
+        OffsetOrdered: boolean | null;
         /** @description A lease on one of its partitions. A popped message is valid as it is. */
         PartitionLease: {
             leaseId: string;
@@ -3558,6 +3599,7 @@ export interface components {
             queue: string;
             /** @description The default is `Default`. */
             partition?: string | null;
+            ordered?: components["schemas"]["Ordered"];
             transactionId?: string | null;
             /**
              * Format: uuid
@@ -3995,6 +4037,7 @@ export interface components {
             oldestMessage: string | null;
             /** Format: date-time */
             newestMessage: string | null;
+            ordered?: components["schemas"]["Unordered"];
         };
         PartitionSummary: {
             /** Format: uuid */
@@ -4012,6 +4055,7 @@ export interface components {
             firstOffset: number;
             /** @description The last message written; -1 before the first. */
             lastOffset: number;
+            ordered?: components["schemas"]["Unordered"];
             /** @description Retained messages. */
             messages: number;
             /** @description Messages that the slowest cursor has not passed. */
@@ -4092,7 +4136,7 @@ export interface components {
             ready: number;
             partitionsPending: number;
             partitionsReady: number;
-            /** @description Only with `group`. Partitions with pending messages, leased or not, that are not held. This many consumers can be busy at once. */
+            /** @description Only with `group`. Partitions with pending messages, leased or not, that are not held, with each such unordered message as one. This many consumers can be busy at once. */
             partitionsWithWork?: number;
             /** @description Only with `group`. Partitions with pending messages that are paused, halted or waiting. */
             partitionsHeld?: number;
@@ -4104,6 +4148,7 @@ export interface components {
             effectiveReady: number;
             partitions?: {
                 partition: string;
+                ordered?: components["schemas"]["Unordered"];
                 pending: number;
                 processing: number;
                 ready: number;
@@ -4163,6 +4208,7 @@ export interface components {
                 queue: string;
                 /** @description The default is `Default`. */
                 partition?: string | null;
+                ordered?: components["schemas"]["OffsetOrdered"];
                 /**
                  * Format: int64
                  * @description The first offset to read.
@@ -4190,6 +4236,7 @@ export interface components {
         FetchedEntry: {
             queue: string;
             partition: string;
+            ordered?: components["schemas"]["Unordered"];
             /** @description In order from the requested offset, without the replays for one group. Empty with an error. */
             records: components["schemas"]["FetchedRecord"][];
             /**
@@ -4275,6 +4322,7 @@ export interface components {
                     id: string;
                     name: string;
                     lastOffset: number;
+                    ordered?: components["schemas"]["Unordered"];
                     logStart: number;
                     /** Format: date-time */
                     lastWriteAt: string | null;
@@ -4864,6 +4912,8 @@ export interface components {
              */
             lastPollAt: string | null;
             limits?: components["schemas"]["Limits"];
+            /** @description Only with `maxRunning`. The messages that count against it now. */
+            running?: number;
             sqs?: components["schemas"]["SQSQueue"];
         };
         GroupPage: {
@@ -4893,6 +4943,7 @@ export interface components {
         Cursor: {
             consumerGroup: string;
             partition: string;
+            ordered?: components["schemas"]["Unordered"];
             /** Format: uuid */
             partitionId: string;
             state: components["schemas"]["CursorState"];
@@ -4916,6 +4967,10 @@ export interface components {
             leaseExpiresAt: string | null;
             /** @description The last message of that lease. */
             leaseEndOffset: number | null;
+            /** @description Only for unordered messages: how many are leased. The members about a lease, a wait or a halt then describe the message that most needs attention. */
+            leasedMessages?: number;
+            /** @description Only for unordered messages: how many wait for a retry or are halted. */
+            heldMessages?: number;
             /** @description The name of its holder, if that has sent one. */
             worker?: string;
             /**
@@ -4998,6 +5053,7 @@ export interface components {
             consumer_group: string;
             queue_name: string;
             partition_name: string;
+            ordered?: components["schemas"]["Unordered"];
             /** Format: uuid */
             partition_id: string;
             /** @description The lease. */
@@ -5018,6 +5074,7 @@ export interface components {
             haltedPartitions: number;
             partitions: {
                 partition: string;
+                ordered?: components["schemas"]["Unordered"];
                 /** @description The lease. */
                 workerId: string | null;
                 lastConsumedAt: null;
@@ -5051,6 +5108,7 @@ export interface components {
             offset?: number | null;
             /** Format: date-time */
             timestamp?: string | null;
+            ordered?: components["schemas"]["OffsetOrdered"];
         };
         SeekPreview: {
             /** @constant */
@@ -5093,6 +5151,7 @@ export interface components {
         };
         PartitionSought: components["schemas"]["Sought"] & {
             partitionName: string;
+            ordered?: components["schemas"]["Unordered"];
             /**
              * Format: int64
              * @description Present after a seek to an offset.
@@ -5110,6 +5169,14 @@ export interface components {
             partitionRatePerSecond?: number | null;
             /** @description Like `burst`, for each partition. */
             partitionBurst?: number | null;
+            /** @description Messages per second for each share: the prefix before the queue's `fairnessSeparator`, or else the partition. */
+            shareRatePerSecond?: number | null;
+            /** @description Like `burst`, for each share. */
+            shareBurst?: number | null;
+            /** @description Messages that the group has leased at once, over all brokers. A partition then leases one message at a time. */
+            maxRunning?: number | null;
+            /** @description Like `maxRunning`, for each share. */
+            shareMaxRunning?: number | null;
         };
         GroupLimits: components["schemas"]["Limits"] & {
             /** @constant */
@@ -5170,6 +5237,7 @@ export interface components {
             waitsEnded?: number;
         };
         SkipRequest: {
+            ordered?: components["schemas"]["OffsetOrdered"];
             /** @description Skips only if the head is at this offset, which makes the request safe to repeat. */
             offset?: number | null;
         };
@@ -5192,6 +5260,7 @@ export interface components {
             pausedUntil: string | null;
             partitions: {
                 partition: string;
+                ordered?: components["schemas"]["Unordered"];
                 /**
                  * Format: uuid
                  * @description null for a paused partition that does not exist.
@@ -5377,6 +5446,7 @@ export interface components {
             /** @description The destination queue. */
             queue: string;
             partition: string;
+            ordered?: components["schemas"]["Unordered"];
             /** @description The group that dead-lettered the message. */
             consumerGroup: string;
             /**
@@ -5441,6 +5511,7 @@ export interface components {
         PartitionMessagePage: {
             queue: string;
             partition: string;
+            ordered?: components["schemas"]["Unordered"];
             /** Format: uuid */
             partitionId: string;
             /**
@@ -5498,6 +5569,7 @@ export interface components {
                 transactionId: string;
                 queue: string;
                 partition: string;
+                ordered?: components["schemas"]["Unordered"];
                 /** Format: uuid */
                 partitionId: string;
                 /** Format: int64 */
@@ -5541,6 +5613,7 @@ export interface components {
             queuePath: string;
             queue: string;
             partition: string;
+            ordered?: components["schemas"]["Unordered"];
             namespace: string;
             task: string;
             queuePriority: number;
@@ -5592,6 +5665,7 @@ export interface components {
             offset: number;
             queue: string;
             partition: string;
+            ordered?: components["schemas"]["Unordered"];
             queuePath: string;
             namespace: string;
             task: string;
@@ -5651,6 +5725,7 @@ export interface components {
                 partition_id: string;
                 queue_name: string;
                 partition_name: string;
+                ordered?: components["schemas"]["Unordered"];
                 message_payload: null;
             })[];
             /** @description Number of traces with that name. */
@@ -5701,6 +5776,7 @@ export interface components {
             offset: number | null;
             queue: string;
             partition: string;
+            ordered?: components["schemas"]["Unordered"];
             consumerGroup: string;
             errorMessage: string | null;
             /**
@@ -5859,6 +5935,7 @@ export interface components {
             timerKey: string;
             /** @description The default is `Default`. */
             partition?: string;
+            ordered?: components["schemas"]["Ordered"];
             /** @description Counted from now; 0 or less is delivered at once. */
             delayMs?: number;
             /** @description Transaction id of the message. The default is the message id. */
@@ -5898,6 +5975,7 @@ export interface components {
             queue: string;
             timerKey: string;
             partition: string;
+            ordered?: components["schemas"]["Unordered"];
             /** Format: date-time */
             deliverAt: string;
             txn: string;
@@ -5965,6 +6043,7 @@ export interface components {
             everyMs?: number | null;
             /** @description The default is `Default`. */
             partition?: string;
+            ordered?: components["schemas"]["Ordered"];
             /** @description Any JSON value, of at most `QUEEN_TIMERS_MAX_PAYLOAD_BYTES`. */
             payload: unknown;
             headers?: components["schemas"]["SentHeaders"];
@@ -5980,6 +6059,7 @@ export interface components {
             /** Format: int64 */
             everyMs: number | null;
             partition: string;
+            ordered?: components["schemas"]["Unordered"];
             paused: boolean;
             /**
              * Format: date-time
@@ -6355,7 +6435,7 @@ export interface components {
              * @description Programs should match this and `check`, because the texts may change. Later versions may add values to both.
              * @enum {unknown}
              */
-            kind: "spool" | "database" | "maintenance" | "switch" | "no-statistics" | "old-statistics" | "overdue" | "stuck" | "halted" | "paused" | "lagging" | "unread" | "failing" | "unassigned" | "full" | "dead-letters" | "no-retention" | "past-retention" | "dead-rows" | "session" | "encryption" | "suspended" | "suspending" | "unfinished-split" | "disk-full" | "row-security" | "durability" | "expiring" | "long-running" | "no-retry-delay" | "production" | "check-failed" | "more";
+            kind: "spool" | "database" | "maintenance" | "switch" | "no-statistics" | "old-statistics" | "overdue" | "stuck" | "halted" | "paused" | "lagging" | "unread" | "failing" | "unassigned" | "full" | "dead-letters" | "no-retention" | "past-retention" | "dead-rows" | "session" | "encryption" | "suspended" | "suspending" | "unfinished-split" | "disk-full" | "row-security" | "durability" | "expiring" | "long-running" | "one-partition" | "no-retry-delay" | "production" | "check-failed" | "more";
             /**
              * @description An error means that messages do not flow, or that the check failed. `info` is a suggestion about a setting that can hurt later.
              * @enum {unknown}
@@ -6861,6 +6941,13 @@ export interface components {
          *     towards `maxDeliveries` only after `POST /api/v1/leases/isolate`.
          */
         concurrent: boolean;
+        /**
+         * @description The most unordered messages that share a `partitionId`. Each such range counts against `partitions`, and is acknowledged like the
+         *     batch of a partition. The default is 1 with `concurrent=true`. Otherwise the messages are spread over as many ranges as `partitions` allows.
+         */
+        unorderedBatch: number;
+        /** @description False selects the unordered messages of the partition, which have offsets of their own. It is not needed if there are no others. */
+        ordered: boolean;
         /** @description The name under which operators see the worker, as percent-encoded UTF-8 of at most 200 bytes without control characters. */
         workerName: string;
         /**
@@ -7016,6 +7103,11 @@ export interface operations {
                  */
                 concurrent?: components["parameters"]["concurrent"];
                 /**
+                 * @description The most unordered messages that share a `partitionId`. Each such range counts against `partitions`, and is acknowledged like the
+                 *     batch of a partition. The default is 1 with `concurrent=true`. Otherwise the messages are spread over as many ranges as `partitions` allows.
+                 */
+                unorderedBatch?: components["parameters"]["unorderedBatch"];
+                /**
                  * @description Lets the broker choose whichever of `batch` and `partitions` is omitted. It applies to a pop
                  *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults.
                  */
@@ -7088,6 +7180,11 @@ export interface operations {
                  */
                 concurrent?: components["parameters"]["concurrent"];
                 /**
+                 * @description The most unordered messages that share a `partitionId`. Each such range counts against `partitions`, and is acknowledged like the
+                 *     batch of a partition. The default is 1 with `concurrent=true`. Otherwise the messages are spread over as many ranges as `partitions` allows.
+                 */
+                unorderedBatch?: components["parameters"]["unorderedBatch"];
+                /**
                  * @description Lets the broker choose whichever of `batch` and `partitions` is omitted. It applies to a pop
                  *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults.
                  */
@@ -7146,6 +7243,11 @@ export interface operations {
                  *     towards `maxDeliveries` only after `POST /api/v1/leases/isolate`.
                  */
                 concurrent?: components["parameters"]["concurrent"];
+                /**
+                 * @description The most unordered messages that share a `partitionId`. Each such range counts against `partitions`, and is acknowledged like the
+                 *     batch of a partition. The default is 1 with `concurrent=true`. Otherwise the messages are spread over as many ranges as `partitions` allows.
+                 */
+                unorderedBatch?: components["parameters"]["unorderedBatch"];
             };
             header?: {
                 /** @description The name under which operators see the worker, as percent-encoded UTF-8 of at most 200 bytes without control characters. */
@@ -7331,6 +7433,46 @@ export interface operations {
                 content: {
                     "application/json": {
                         states: components["schemas"]["LeaseState"][];
+                    };
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    shortenLeases: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": {
+                    leases: (components["schemas"]["PartitionLease"] & {
+                        /** Format: int64 */
+                        offset: number;
+                    })[];
+                };
+            };
+        };
+        responses: {
+            /** @description The states, in the order of the request. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        states: ("shortened" | "locked" | "ended")[];
                     };
                 };
             };
@@ -8126,7 +8268,10 @@ export interface operations {
     };
     getPartition: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description False selects the unordered messages of the partition, which have offsets of their own. It is not needed if there are no others. */
+                ordered?: components["parameters"]["ordered"];
+            };
             header?: never;
             path: {
                 /** @description Name of the queue; at most 255 characters. */
@@ -8481,6 +8626,8 @@ export interface operations {
                 after?: string;
                 /** @description Maximum number of partitions in the response. */
                 limit?: number;
+                /** @description False if the row that `after` names has `ordered` false. */
+                ordered?: boolean;
             };
             header?: never;
             path: {
@@ -8919,8 +9066,10 @@ export interface operations {
             content: {
                 /**
                  * @example {
-                 *       "ratePerSecond": 100,
-                 *       "partitionRatePerSecond": 5
+                 *       "maxRunning": 20,
+                 *       "shareMaxRunning": 3,
+                 *       "shareRatePerSecond": 5,
+                 *       "shareBurst": 1
                  *     }
                  */
                 "application/json": components["schemas"]["Limits"];
@@ -8939,15 +9088,6 @@ export interface operations {
             400: components["responses"]["BadRequest"];
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
-            /** @description There is no such queue. */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["Unsuccessful"];
-                };
-            };
             408: components["responses"]["TooSlow"];
             413: components["responses"]["TooLarge"];
             415: components["responses"]["UnsupportedEncoding"];
@@ -9020,6 +9160,7 @@ export interface operations {
                 "application/json": {
                     /** @description At most 1024 bytes. */
                     partition?: string | null;
+                    ordered?: components["schemas"]["OffsetOrdered"];
                     /**
                      * Format: uuid
                      * @description From the result of a push, with or without `partition`. It tells apart partitions that had the same name. Null needs the field `partition`.
@@ -9846,6 +9987,8 @@ export interface operations {
                 queue: components["parameters"]["requiredQueue"];
                 /** @description The partition. */
                 partition: components["parameters"]["requiredPartition"];
+                /** @description False selects the unordered messages of the partition, which have offsets of their own. It is not needed if there are no others. */
+                ordered?: components["parameters"]["ordered"];
                 /** @description The highest offset to list. The default is the newest message. */
                 start?: number;
                 /** @description Size of the page. */
@@ -9892,6 +10035,8 @@ export interface operations {
                 queue: components["parameters"]["requiredQueue"];
                 /** @description The partition. */
                 partition: components["parameters"]["requiredPartition"];
+                /** @description False selects the unordered messages of the partition, which have offsets of their own. It is not needed if there are no others. */
+                ordered?: components["parameters"]["ordered"];
             };
             header?: never;
             path: {

@@ -4,7 +4,7 @@
 import { Store, useStore } from "./store";
 
 /** Parameters that are undefined or empty are left out of an address. */
-export type Params = Record<string, string | number | null | undefined>;
+export type Params = Record<string, string | number | boolean | null | undefined>;
 
 export interface Route {
   view: string;
@@ -66,11 +66,18 @@ export function redirect(address: string): void {
   if (JSON.stringify(read()) === JSON.stringify(route.value)) location.replace(address);
 }
 
+/** A partition keeps its unordered messages apart, with offsets of their own. `ordered: false` selects those. */
+export interface Log {
+  queue: string;
+  partition: string;
+  ordered?: false;
+}
+
 /** The addresses of single objects. */
 export const links = {
   queue: (queue: string) => href("queue", { queue }),
   group: (group: string, queue?: string) => href("group", { group, queue }),
   webhook: (queue: string, group: string) => href("webhook", { queue, group }),
-  partition: (queue: string, partition: string) => href("partition", { queue, partition }),
-  message: (queue: string, partition: string, offset: number) => href("message", { queue, partition, offset }),
+  partition: ({ queue, partition, ordered }: Log) => href("partition", { queue, partition, ordered }),
+  message: ({ queue, partition, ordered }: Log, offset: number) => href("message", { queue, partition, ordered, offset }),
 };

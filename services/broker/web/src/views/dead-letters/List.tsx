@@ -35,7 +35,11 @@ export function List({ queue, filter }: { queue: string; filter: Filter }) {
               rowKey={(row) => row.id}
               columns={[
                 { title: "Error and payload", cell: (row) => <Details deadLetter={row} /> },
-                { title: "Partition", width: 10, cell: (row) => <PartitionLink queue={row.queue} partition={row.partition} /> },
+                {
+                  title: "Partition",
+                  width: 10,
+                  cell: (row) => <PartitionLink queue={row.queue} partition={row.partition} ordered={row.ordered} />,
+                },
                 {
                   title: "Group",
                   width: 8,
@@ -91,7 +95,7 @@ function Details({ deadLetter }: { deadLetter: Schema<"DeadLetter"> }) {
           Error: errorMessage && <span class="dead-letter-error">{errorMessage}</span>,
           "Transaction id": deadLetter.transactionId,
           ...(deadLetter.replayOf && { "Replay of": <OriginalLink original={deadLetter.replayOf} /> }),
-          Offset: offset === null ? null : <a href={links.message(queue, partition, offset)}>{offset}</a>,
+          Offset: offset === null ? null : <a href={links.message(deadLetter, offset)}>{offset}</a>,
           Retries: count(deadLetter.retryCount),
         }}
       />

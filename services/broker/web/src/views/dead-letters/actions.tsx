@@ -139,8 +139,10 @@ export function RedriveOne({ deadLetter }: { deadLetter: Schema<"DeadLetter"> })
           : target;
         return (
           <p>
-            This sends <strong>1 message</strong> ({transactionId}) to {toQueue ?? queue} and deletes its dead letter. It goes to
-            the end of the partition {partition}, after any newer messages.{" "}
+            This sends <strong>1 message</strong> ({transactionId}) to {toQueue ?? queue} and deletes its dead letter.{" "}
+            {deadLetter.ordered === false
+              ? `It stays an unordered message of the partition ${partition}.`
+              : `It goes to the end of the partition ${partition}, after any newer messages.`}{" "}
             {!onlyGroup && <strong>Every group of that queue receives it.</strong>}
           </p>
         );
@@ -153,7 +155,8 @@ export function RedriveOne({ deadLetter }: { deadLetter: Schema<"DeadLetter"> })
         return (
           <>
             {sent.result === "moved" ? "Sent 1 message to" : "The message had already been sent to"}{" "}
-            <PartitionLink queue={sent.queue} partition={sent.partition} /> in <QueueLink queue={sent.queue} />
+            <PartitionLink queue={sent.queue} partition={sent.partition} ordered={sent.ordered} /> in{" "}
+            <QueueLink queue={sent.queue} />
             {sent.result === "moved" && (sent.onlyGroup ? `, only for ${groupName(consumerGroup)}` : ", for every group")}.
           </>
         );

@@ -24,7 +24,7 @@ function Results({ text, id }: { text: string; id: string }) {
   // A whole key of one partition opens it. The first results decide, so that the view never changes while someone reads it.
   const decided = [keys, ids].every(({ calls, state }) => calls > 0 || state !== "running");
   const [only, another] = keys.rows.filter(({ name }) => name.toLowerCase() === text.toLowerCase());
-  const target = only && !another && ids.rows.length === 0 ? links.partition(only.queue, only.name) : undefined;
+  const target = only && !another && ids.rows.length === 0 ? links.partition({ ...only, partition: only.name }) : undefined;
   useLayoutEffect(() => {
     if (open && decided) redirect(target ?? hrefWith({ open: "" }));
   }, [open, decided, target]);

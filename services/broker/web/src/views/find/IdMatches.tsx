@@ -68,7 +68,11 @@ function DeadLetters({ rows }: { rows: DeadLetter[] }) {
             ),
           },
           { title: "Queue", width: 11.5, cell: (row) => <QueueLink queue={row.queue} /> },
-          { title: "Partition", width: 10, cell: (row) => <PartitionLink queue={row.queue} partition={row.partition} /> },
+          {
+            title: "Partition",
+            width: 10,
+            cell: (row) => <PartitionLink queue={row.queue} partition={row.partition} ordered={row.ordered} />,
+          },
           { title: "Group", width: 9, cell: (row) => groupName(row.consumerGroup) },
           { title: "Error", cell: (row) => row.errorMessage || "(no error text)" },
         ]}

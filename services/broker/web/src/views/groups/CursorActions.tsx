@@ -3,6 +3,7 @@
 import { api } from "../../api/client";
 import { Action } from "../../ui/Action";
 import { counted, groupName } from "../../ui/format";
+import { stuckMessages } from "./failures";
 import { pauseBody, PauseField, pauseLength, sizeWarning } from "./pause";
 import type { Cursor } from "./state";
 
@@ -22,7 +23,10 @@ function subject({ cursor }: Props): string {
 /** The page can be old, so a dialog counts again. */
 async function current(props: Props): Promise<Cursor> {
   const { queue, group, partition } = pathOf(props);
-  const { groups } = await api.get("/api/v1/resources/queues/{queue}/partitions/{partition}", { path: { queue, partition } });
+  const { groups } = await api.get("/api/v1/resources/queues/{queue}/partitions/{partition}", {
+    path: { queue, partition },
+    query: { ordered: props.cursor.ordered },
+  });
   const found = groups.find(({ consumerGroup }) => consumerGroup === group);
   if (!found) throw new Error("The group does not read this partition any more.");
   return found;
@@ -46,11 +50,19 @@ export function RetryPartition(props: Props) {
         const now = await current(props);
         return (
           <>
-            <p>
-              Delivers the failed message to this group again
-              {now.state === "halted" ? ", with all its retries" : ", without waiting any longer"}. If it succeeds, the partition
-              continues. The group has <strong>{counted(now.pending, "pending message")}</strong> here, including that one.
-            </p>
+            {now.ordered === false ? (
+              <p>
+                Delivers <strong>{counted(now.heldMessages ?? 0, "failed message")}</strong> to this group again at once. A halted
+                one gets all its retries back. If an ordered message of this partition has failed, it is retried too.
+              </p>
+            ) : (
+              <p>
+                Delivers the failed message to this group again
+                {now.state === "halted" ? ", with all its retries" : ", without waiting any longer"}. If it succeeds, the
+                partition continues. The group has <strong>{counted(now.pending, "pending message")}</strong> here, including that
+                one. Failed unordered messages of the partition are retried too.
+              </p>
+            )}
             {now.partitionPaused && <p>This partition is paused. The retry also ends that pause.</p>}
             {now.groupPaused && <p>The whole group is paused, and stays so.</p>}
           </>
@@ -90,8 +102,8 @@ export function PausePartition(props: Props) {
         <>
           <p>
             The group receives nothing from this partition {pauseLength(values)}. This holds back{" "}
-            <strong>{counted((await current(props)).pending, "pending message")}</strong> and all new ones. Other partitions and
-            other groups continue.
+            <strong>{counted((await current(props)).pending, "pending message")}</strong> and all new ones, ordered or not. Other
+            partitions and other groups continue.
           </p>
           {await sizeWarning(props.queue)}
         </>
@@ -107,9 +119,22 @@ export function PausePartition(props: Props) {
   );
 }
 
+async function describeUnorderedSkip(queue: string, now: Cursor, offset: number) {
+  const { messages, next } = await stuckMessages(queue, now);
+  if (now.skipOffset !== offset && !next && !messages.some((one) => one.offset === offset))
+    throw new Error(`Message #${offset} is not stuck any more. Close this and look again.`);
+  return (
+    <p>
+      Moves <strong>1 unordered message</strong>, #{offset}, to the dead letters of this group, from where it can be redriven. If
+      a consumer is working on it, its acknowledgement is rejected. Other messages and other groups are not affected.
+    </p>
+  );
+}
+
 /** It sends the offset that the user saw, so it never skips another message. */
-export function SkipMessage(props: Props) {
-  const offset = props.cursor.skipOffset;
+export function SkipMessage({ offset: chosen, ...props }: Props & { offset?: number }) {
+  const { ordered, skipOffset } = props.cursor;
+  const offset = chosen ?? skipOffset;
   if (offset === null) return null;
   return (
     <Action
@@ -120,6 +145,7 @@ export function SkipMessage(props: Props) {
       access="read-write"
       describe={async () => {
         const now = await current(props);
+        if (ordered === false) return describeUnorderedSkip(props.queue, now, offset);
         if (now.skipOffset !== offset)
           throw new Error(`The group is not at message #${offset} any more. Close this and look again.`);
         const earlier = Math.max(offset - now.nextOffset, 0);
@@ -147,7 +173,7 @@ export function SkipMessage(props: Props) {
       run={async () => {
         const { deadLettered } = await api.post("/api/v1/consumer-groups/{group}/queues/{queue}/partitions/{partition}/skip", {
           path: pathOf(props),
-          body: { offset },
+          body: { offset, ordered },
         });
         return `Skipped message #${offset}. ${deadLettered ? "It is in the dead letters." : "Retention had deleted it, so there is no dead letter."}`;
       }}

@@ -32,7 +32,10 @@ export function FailingPartitions({ summary }: { summary: GroupSummary }) {
     10,
   );
   return (
-    <Card title="Failing partitions" note="A failed message holds up the messages behind it. Other partitions continue.">
+    <Card
+      title="Failing partitions"
+      note="A failed ordered message holds up the messages behind it, and an unordered one holds up none. Other partitions continue."
+    >
       <Loaded query={failing}>
         {(cursors) => (
           <Table
@@ -41,7 +44,11 @@ export function FailingPartitions({ summary }: { summary: GroupSummary }) {
             rowKey={(cursor) => cursor.partitionId + cursor.state}
             empty={<Empty>No partition is failing any more.</Empty>}
             columns={[
-              { title: "Partition", width: 12, cell: (cursor) => <PartitionLink queue={queue} partition={cursor.partition} /> },
+              {
+                title: "Partition",
+                width: 12,
+                cell: (cursor) => <PartitionLink queue={queue} partition={cursor.partition} ordered={cursor.ordered} />,
+              },
               { title: "State", width: 9, cell: (cursor) => <StateBadge state={cursor.state} /> },
               { title: "Last error", wrap: true, cell: (cursor) => <span class="error-excerpt">{cursor.lastError ?? "–"}</span> },
               { title: "Failed", width: 9, number: true, cell: (cursor) => <Time at={cursor.failedAt} relative /> },
@@ -116,7 +123,10 @@ export function Cursors({ group, queue }: { group: string; queue: string }) {
                 )
               }
               columns={[
-                { title: "Partition", cell: (cursor) => <PartitionLink queue={queue} partition={cursor.partition} /> },
+                {
+                  title: "Partition",
+                  cell: (cursor) => <PartitionLink queue={queue} partition={cursor.partition} ordered={cursor.ordered} />,
+                },
                 { title: "State", width: 9, cell: (cursor) => <StateBadge state={stateOf(cursor)} /> },
                 {
                   title: "Behind by",
@@ -139,6 +149,13 @@ export function Cursors({ group, queue }: { group: string; queue: string }) {
 
 function Details({ cursor }: { cursor: Cursor }) {
   if (cursor.leaseExpiries) return <span class="muted">Expired {count(cursor.leaseExpiries)} times in a row</span>;
+  if (cursor.ordered === false && cursor.state !== "paused" && (cursor.leasedMessages || cursor.heldMessages)) {
+    return (
+      <span class="muted">
+        {count(cursor.leasedMessages ?? 0)} running, {count(cursor.heldMessages ?? 0)} halted or waiting
+      </span>
+    );
+  }
   const [text, at] = cursor.leasedAt
     ? [cursor.worker ? `Leased by ${cursor.worker}` : "Leased", cursor.leasedAt]
     : [cursor.state === "paused" ? "Pause ends" : "Next attempt", cursor.until];

@@ -33,24 +33,27 @@ export function ExpiringAdvice({ queue }: { queue: string }) {
 export function ExpiringPartitions({ queue, page: { partitions, next } }: { queue: string; page: Result<"get", typeof route> }) {
   if (partitions.length === 0) return null;
   return (
-    <Card title="Leases that keep expiring" note={next && `These are the first ${shown} partitions by name.`}>
+    <Card title="Leases that keep expiring" note={next && `These are the first ${shown} by name.`}>
       <p>
         <ExpiringAdvice queue={queue} />
       </p>
       <Table
         label="Leases that keep expiring"
         rows={partitions}
-        rowKey={({ partition }) => partition}
+        rowKey={({ partitionId, offset }) => `${partitionId} ${offset}`}
         empty={null}
         columns={[
-          { title: "Partition", cell: ({ partition }) => <PartitionLink queue={queue} partition={partition} /> },
+          {
+            title: "Partition",
+            cell: ({ partition, ordered }) => <PartitionLink queue={queue} partition={partition} ordered={ordered} />,
+          },
           { title: "Deliveries", width: 6, number: true, cell: ({ attempts }) => count(attempts) },
           {
             title: "Message",
             width: 7,
             number: true,
-            cell: ({ partition, offset }) =>
-              offset === null ? "–" : <a href={links.message(queue, partition, offset)}>#{offset}</a>,
+            cell: ({ partition, ordered, offset }) =>
+              offset === null ? "–" : <a href={links.message({ queue, partition, ordered }, offset)}>#{offset}</a>,
           },
           { title: "First expiry", width: 9, number: true, cell: ({ since }) => <Time at={since} relative /> },
         ]}

@@ -154,7 +154,7 @@ function explain(group: GroupSummary, isWebhook: boolean): string {
   switch (group.state) {
     case "halted": {
       const alsoPaused = group.paused ? " The whole group is also paused." : "";
-      return `Nothing is delivered from ${counted(group.partitionsHalted, "partition")} until you retry or skip the failed message.${alsoPaused}`;
+      return `In ${counted(group.partitionsHalted, "partition")}, a failed message and the ordered ones behind it wait until you retry or skip it.${alsoPaused}`;
     }
     case "paused":
       return "The group receives nothing from this queue until the pause ends.";
@@ -164,7 +164,7 @@ function explain(group: GroupSummary, isWebhook: boolean): string {
       return [
         oldest,
         group.partitionsWaiting > 0 &&
-          `A retry delay holds up ${counted(group.partitionsWaiting, "partition")}. After a repair, press “Retry all”.`,
+          `A message waits for its retry in ${counted(group.partitionsWaiting, "partition")}. After a repair, press “Retry all”.`,
         group.partitionsPaused > 0 && `A pause holds up ${counted(group.partitionsPaused, "partition")}.`,
         group.partitionsLeased > 0
           ? `Consumers are working on ${counted(group.partitionsLeased, "partition")}.`
@@ -204,6 +204,11 @@ function Figures({ summary }: { summary: GroupSummary }) {
       <Stat label="Partitions in progress" note="leased now">
         {count(summary.partitionsLeased)}
       </Stat>
+      {summary.limits?.maxRunning && (
+        <Stat label="Running messages" note={`of at most ${count(summary.limits.maxRunning)}, now`}>
+          {count(summary.running ?? 0)}
+        </Stat>
+      )}
       <ConsumersStat group={summary} />
     </Stats>
   );

@@ -1,6 +1,7 @@
 // Moves a group in a queue or in one partition, after a preview has counted the effect.
 
 import { api, type Schema } from "../../api/client";
+import type { Log } from "../../app/router";
 import { Action, type Values } from "../../ui/Action";
 import { Field } from "../../ui/Form";
 import { counted, groupName, localTime } from "../../ui/format";
@@ -107,15 +108,15 @@ export function SeekAction(scope: Scope) {
 }
 
 /** Makes one message the next that a group of the user's choice receives. */
-export function SeekToMessage(props: { queue: string; partition: string; offset: number; groups: string[]; small?: boolean }) {
-  const { queue, partition, offset, groups, small } = props;
+export function SeekToMessage(props: Log & { offset: number; groups: string[]; small?: boolean }) {
+  const { queue, partition, ordered, offset, groups, small } = props;
   if (groups.length === 0) return null;
   return (
     <Action
       small={small}
       destructive
       label="Seek here"
-      title={`Continue from message #${offset} in ${partition}`}
+      title={`Continue from ${ordered === false ? "unordered " : ""}message #${offset} in ${partition}`}
       access="read-write"
       fields={
         <Field label="Group">
@@ -128,8 +129,8 @@ export function SeekToMessage(props: { queue: string; partition: string; offset:
           </select>
         </Field>
       }
-      describe={({ group = "" }) => describe({ group, queue, partition }, { offset })}
-      run={({ group = "" }) => run({ group, queue, partition }, { offset })}
+      describe={({ group = "" }) => describe({ group, queue, partition }, { offset, ordered })}
+      run={({ group = "" }) => run({ group, queue, partition }, { offset, ordered })}
     />
   );
 }

@@ -30,7 +30,7 @@ export function Workers({ group, queue }: { group: string; queue: string }) {
             <>
               {long > 0 && (
                 <Notice tone="warn">
-                  A handler that runs for long holds up {counted(long, "partition")}. {runningAdvice}
+                  A handler runs for long in {counted(long, "partition")}. {runningAdvice}
                 </Notice>
               )}
               <Table

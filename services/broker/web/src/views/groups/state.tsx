@@ -39,7 +39,7 @@ export function StateBadge({ state }: { state: State }) {
   return <Badge tone={states[state].tone}>{states[state].text}</Badge>;
 }
 
-/** The offset of the message whose failure holds the group up, if there is one. */
+/** The offset of the message whose failure holds the group up, if there is one. Of unordered messages, it is only one. */
 export function failedOffset(cursor: Cursor): number | null {
   const failing = cursor.state === "waiting" || cursor.lastError !== null || cursor.retriesUsed > 0;
   return cursor.haltedOffset ?? (failing ? cursor.skipOffset : null);

@@ -4,7 +4,7 @@ import type { Schema } from "../../api/client";
 import { href } from "../../app/router";
 import { counted, groupName } from "../../ui/format";
 import { Time } from "../../ui/Time";
-import type { Cursor } from "../groups/state";
+import type { Failure } from "../groups/failures";
 import "./messages.css";
 
 export function ErrorText({ text }: { text: string | null }) {
@@ -12,17 +12,17 @@ export function ErrorText({ text }: { text: string | null }) {
   return text ? <code tabIndex={0}>{text}</code> : <p class="muted small">No error text was stored.</p>;
 }
 
-/** The failure that holds a group at this message. */
-export function CursorFailure({ cursor }: { cursor: Cursor }) {
+/** A failure after which the message waits for a retry or an operator. */
+export function GroupFailure({ failure }: { failure: Failure }) {
   return (
     <div class="failure">
       <span class="small">
-        Failed in {groupName(cursor.consumerGroup)}
-        {cursor.attempts > 0 && ` · ${counted(cursor.attempts, "attempt")}`}
-        {cursor.failedAt && " · "}
-        {cursor.failedAt && <Time at={cursor.failedAt} />}
+        Failed in {groupName(failure.consumerGroup)}
+        {failure.attempts > 0 && ` · ${counted(failure.attempts, "attempt")}`}
+        {failure.failedAt && " · "}
+        {failure.failedAt && <Time at={failure.failedAt} />}
       </span>
-      <ErrorText text={cursor.lastError} />
+      <ErrorText text={failure.lastError} />
     </div>
   );
 }

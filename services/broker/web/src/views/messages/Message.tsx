@@ -1,6 +1,6 @@
 import { api, ApiError, type Schema } from "../../api/client";
 import { useQuery } from "../../app/query";
-import { href, links, useRoute } from "../../app/router";
+import { href, links, useRoute, type Log } from "../../app/router";
 import { Empty } from "../../ui/Empty";
 import { groupName } from "../../ui/format";
 import { HeaderList } from "../../ui/Headers";
@@ -10,7 +10,7 @@ import { Loaded } from "../../ui/Loaded";
 import { Card, Columns, Facts, Page } from "../../ui/Page";
 import { Time } from "../../ui/Time";
 import { SeekToMessage } from "../groups/SeekAction";
-import { offsetParam, timelineAt } from "../partition/address";
+import { offsetParam, orderedParam, timelineAt } from "../partition/address";
 import { MessageTraces } from "./MessageTraces";
 import { PayloadSwitch, usePayloadsHidden } from "./Payload";
 import { PushAction } from "./PushAction";
@@ -21,7 +21,8 @@ export function Message() {
   const { params } = useRoute();
   const { queue, partition } = params;
   const offset = offsetParam(params.offset);
-  if (queue && partition && offset !== undefined) return <OneMessage queue={queue} partition={partition} offset={offset} />;
+  if (queue && partition && offset !== undefined)
+    return <OneMessage queue={queue} partition={partition} ordered={orderedParam(params.ordered)} offset={offset} />;
   return (
     <Page title="Message">
       <p>
@@ -32,34 +33,32 @@ export function Message() {
   );
 }
 
-function OneMessage({ queue, partition, offset }: { queue: string; partition: string; offset: number }) {
+function OneMessage({ offset, ...asked }: Log & { offset: number }) {
+  const { queue, partition } = asked;
   const { payloads } = useRoute().params;
   const message = useQuery(
-    () => api.get("/api/v1/partitions/messages/{offset}", { path: { offset }, query: { queue, partition }, exact: true }),
-    [queue, partition, offset],
+    () => api.get("/api/v1/partitions/messages/{offset}", { path: { offset }, query: asked, exact: true }),
+    [asked, offset],
   );
   const missing = message.error instanceof ApiError && message.error.status === 404;
   const data = missing ? undefined : message.data;
+  // An address without `ordered` opens an unordered message if the partition has no others.
+  const log = { queue, partition, ordered: data ? data.ordered : asked.ordered };
   return (
     <Page
       title={`Message #${offset}`}
       above={<a href={href("messages", { queue, payloads })}>Messages</a>}
       note={
         <>
-          In the partition <PartitionLink queue={queue} partition={partition} /> of the queue <QueueLink queue={queue} /> ·{" "}
-          <a href={timelineAt(queue, partition, offset, payloads)}>Show on the timeline</a>
+          In the partition <PartitionLink {...log} /> of the queue <QueueLink queue={queue} /> ·{" "}
+          <a href={timelineAt(log, offset, payloads)}>Show on the timeline</a>
         </>
       }
       actions={
         data && (
           <>
-            <PushAction queue={queue} partition={partition} copyOf={data} />
-            <SeekToMessage
-              queue={queue}
-              partition={partition}
-              offset={offset}
-              groups={data.consumerGroups.map(({ name }) => name)}
-            />
+            <PushAction {...log} copyOf={data} />
+            <SeekToMessage {...log} offset={offset} groups={data.consumerGroups.map(({ name }) => name)} />
           </>
         )
       }
@@ -68,7 +67,7 @@ function OneMessage({ queue, partition, offset }: { queue: string; partition: st
         <Card>
           <Empty>
             There is no such message. It may have been erased, or deleted by retention. See the{" "}
-            <a href={links.partition(queue, partition)}>stored messages</a> and the{" "}
+            <a href={links.partition(log)}>stored messages</a> and the{" "}
             <a href={href("dead-letters", { queue, partition })}>dead letters</a> of this partition.
           </Empty>
         </Card>

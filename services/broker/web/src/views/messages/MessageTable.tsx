@@ -27,14 +27,18 @@ export function MessageTable({ messages, empty }: { messages: Message[]; empty: 
         {
           title: "Pushed",
           width: 11,
-          cell: ({ queue, partition, offset, createdAt }) => (
-            <a href={href("message", { queue, partition, offset, payloads })}>
+          cell: ({ queue, partition, ordered, offset, createdAt }) => (
+            <a href={href("message", { queue, partition, ordered, offset, payloads })}>
               <Time at={createdAt} />
             </a>
           ),
         },
         { title: "Queue", width: 11.5, cell: (row) => <QueueLink queue={row.queue} /> },
-        { title: "Partition", width: 10, cell: (row) => <PartitionLink queue={row.queue} partition={row.partition} /> },
+        {
+          title: "Partition",
+          width: 10,
+          cell: (row) => <PartitionLink queue={row.queue} partition={row.partition} ordered={row.ordered} />,
+        },
         { title: "Status", width: 9, cell: (row) => <MessageStatus message={row} /> },
         {
           title: "Payload",

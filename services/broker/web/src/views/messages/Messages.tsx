@@ -97,7 +97,7 @@ function Newest({ range }: { range: string }) {
       <a href={hrefWith({ from: "30d ago", after: "" })}>Look at the last 30 days</a>.{" "}
     </>
   );
-  const timeline = queue && partition ? links.partition(queue, partition) : href("search", { queue, name: partition });
+  const timeline = queue && partition ? links.partition({ queue, partition }) : href("search", { queue, name: partition });
   const empty = (
     <Empty>
       No {after && "more "}messages {range} match. {wider}

@@ -57,8 +57,7 @@ export function FoldedPayload({ message, unfolded }: { message: Message; unfolde
   return (
     <>
       <p>
-        <PayloadLine message={message} />{" "}
-        {cut && <a href={links.message(message.queue, message.partition, message.offset)}>Show all of it</a>}
+        <PayloadLine message={message} /> {cut && <a href={links.message(message, message.offset)}>Show all of it</a>}
       </p>
       {!cut && <HeaderBlock headers={message.headers} />}
     </>

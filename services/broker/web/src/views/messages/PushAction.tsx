@@ -5,17 +5,20 @@ import { Field, FieldRow, parseField } from "../../ui/Form";
 import { duration } from "../../ui/format";
 import { HeadersField, readHeaders } from "../../ui/Headers";
 import { requireQueue } from "../queues/detail";
+import { readOrdered, UnorderedChoice } from "./UnorderedChoice";
 
 interface Props {
   queue: string;
   /** Without it, the dialog asks for one. */
   partition?: string;
+  /** False makes the message unordered, unless the user changes that. */
+  ordered?: false;
   /** The message to start from. */
   copyOf?: { payload: unknown; transactionId: string; headers?: Record<string, string> };
 }
 
 /** Pushes one message to a partition. */
-export function PushAction({ queue, partition, copyOf }: Props) {
+export function PushAction({ queue, partition, ordered, copyOf }: Props) {
   const item = (values: Values) => {
     const transactionId = values.transactionId?.trim() || undefined;
     if (copyOf && transactionId === copyOf.transactionId)
@@ -23,6 +26,7 @@ export function PushAction({ queue, partition, copyOf }: Props) {
     return {
       queue,
       partition: partition ?? (values.partition?.trim() || "Default"),
+      ordered: readOrdered(values),
       transactionId,
       payload: parseField("The payload is", values.payload),
       headers: readHeaders(values.headers),
@@ -34,12 +38,13 @@ export function PushAction({ queue, partition, copyOf }: Props) {
       label={copyOf ? "Push a copy" : "Push message"}
       title={`Push ${copyOf ? "a copy" : "a message"} to ${partition ?? queue}`}
       access="write-only"
-      fields={<Fields askPartition={partition === undefined} copyOf={copyOf} />}
+      fields={<Fields askPartition={partition === undefined} ordered={ordered} copyOf={copyOf} />}
       describe={(values) => {
         const message = item(values);
         return (
           <p>
-            Adds <strong>1 message</strong> to the end of partition {message.partition} in {queue}
+            Adds <strong>1 {message.ordered === false && "unordered "}message</strong> to{" "}
+            {message.ordered !== false && "the end of "}partition {message.partition} in {queue}
             {message.delayMs !== undefined && `, after a delay of ${duration(message.delayMs / 1000)}`}.{" "}
             <strong>Every group</strong> of the queue receives it
             {copyOf && ", including those that have processed the original"}.
@@ -59,7 +64,7 @@ export function PushAction({ queue, partition, copyOf }: Props) {
             return (
               <>
                 The message was stored, with the transaction id {result.transaction_id}.{" "}
-                {partition === undefined && <a href={links.partition(queue, message.partition)}>Open the partition</a>}
+                {partition === undefined && <a href={links.partition(message)}>Open the partition</a>}
               </>
             );
           case "buffered":
@@ -84,11 +89,11 @@ function readDelayMs(text = ""): number | undefined {
   return Math.round(Number(text) * 1000) || undefined;
 }
 
-function Fields({ askPartition, copyOf }: Pick<Props, "copyOf"> & { askPartition: boolean }) {
+function Fields({ askPartition, ordered, copyOf }: Pick<Props, "ordered" | "copyOf"> & { askPartition: boolean }) {
   return (
     <>
       {askPartition && (
-        <Field label="Partition" help="The key of a customer, order or device. Its messages are delivered in order.">
+        <Field label="Partition" help="The key of a customer, order or device. Its messages are delivered in order by default.">
           <input name="partition" placeholder="Default" autocomplete="off" />
         </Field>
       )}
@@ -109,6 +114,7 @@ function Fields({ askPartition, copyOf }: Pick<Props, "copyOf"> & { askPartition
           <input name="delay" inputMode="decimal" autocomplete="off" />
         </Field>
       </FieldRow>
+      <UnorderedChoice selected={ordered === false} />
     </>
   );
 }

@@ -7,29 +7,32 @@ import { GroupLink } from "../../ui/Links";
 import { Loaded } from "../../ui/Loaded";
 import { Badge, Card } from "../../ui/Page";
 import { Table } from "../../ui/Table";
-import { failedOffset, type Cursor } from "../groups/state";
-import { CursorFailure, DeadLetterFailure, ErrorText } from "./Failure";
+import { failuresAt, failuresOf, type Failure } from "../groups/failures";
+import type { Cursor } from "../groups/state";
+import { DeadLetterFailure, ErrorText, GroupFailure } from "./Failure";
 import { explainSkips, GroupOutcome, StatusBadge, statusFor } from "./status";
 
 type Message = Schema<"MessageDetail">;
 
-async function load({ queue, partition, partitionId, offset, createdAt, onlyGroup }: Message) {
+async function load({ queue, partition, ordered, partitionId, offset, createdAt, onlyGroup }: Message) {
   const { groups: all, deadLetters } = await api.get("/api/v1/resources/queues/{queue}/partitions/{partition}", {
     path: { queue, partition },
+    query: { ordered },
   });
   const groups = all.filter(({ consumerGroup }) => onlyGroup === undefined || consumerGroup === onlyGroup);
-  if (deadLetters === 0) return { groups, dead: [] };
+  const failures = failuresAt(offset, groups, await failuresOf(queue, groups));
+  if (deadLetters === 0) return { groups, failures, dead: [] };
   const { messages } = await api.get("/api/v1/dlq", { query: { queue, partition, from: createdAt, limit: 100 }, exact: true });
-  return { groups, dead: messages.filter((one) => one.partitionId === partitionId && one.offset === offset) };
+  return { groups, failures, dead: messages.filter((one) => one.partitionId === partitionId && one.offset === offset) };
 }
 
 export function Readers({ message }: { message: Message }) {
-  const { queue, offset } = message;
+  const { queue } = message;
   const readers = useQuery(() => load(message), [message.id]);
   return (
     <Card title="Who has read it" note={message.skipped && explainSkips(message.skipped)}>
       <Loaded query={readers}>
-        {({ groups, dead }) => (
+        {({ groups, failures, dead }) => (
           <>
             <Table
               label="Groups"
@@ -45,16 +48,15 @@ export function Readers({ message }: { message: Message }) {
                     outcome(
                       cursor,
                       message,
+                      failures,
                       dead.some((one) => one.consumerGroup === cursor.consumerGroup),
                     ),
                 },
               ]}
             />
-            {groups
-              .filter((cursor) => failedOffset(cursor) === offset)
-              .map((cursor) => (
-                <CursorFailure key={cursor.consumerGroup} cursor={cursor} />
-              ))}
+            {failures.map((failure) => (
+              <GroupFailure key={failure.consumerGroup} failure={failure} />
+            ))}
             {dead.map((one) => (
               <DeadLetterFailure key={one.id} deadLetter={one} />
             ))}
@@ -72,11 +74,17 @@ export function Readers({ message }: { message: Message }) {
   );
 }
 
-function outcome(cursor: Cursor, message: Message, deadLettered: boolean) {
-  const { offset, skipped } = message;
-  if (failedOffset(cursor) === offset) return <Badge tone="bad">Failed</Badge>;
-  const status = statusFor(cursor, message);
+function outcome(cursor: Cursor, message: Message, failures: Failure[], deadLettered: boolean) {
+  if (failures.some((one) => one.consumerGroup === cursor.consumerGroup)) return <Badge tone="bad">Failed</Badge>;
+  const status = message.ordered === false ? unorderedStatus(cursor, message) : statusFor(cursor, message);
   if (status === "completed")
-    return deadLettered ? <StatusBadge status="dead_letter" /> : <GroupOutcome cursor={cursor} skips={skipped} />;
+    return deadLettered ? <StatusBadge status="dead_letter" /> : <GroupOutcome cursor={cursor} skips={message.skipped} />;
   return <StatusBadge status={status} />;
+}
+
+/** A cursor does not tell which unordered messages its group has passed. */
+function unorderedStatus({ consumerGroup }: Cursor, { consumerGroups }: Message) {
+  const reader = consumerGroups.find(({ name }) => name === consumerGroup);
+  if (reader?.consumed) return "completed";
+  return reader?.leaseExpiresAt ? "processing" : "pending";
 }

@@ -76,7 +76,7 @@ export function GroupOutcome({ cursor, skips }: { cursor: Schema<"Cursor">; skip
   return badge(skips && skips.total > skips.groups.length ? passed : completed);
 }
 
-/** What a group has done with a message. SQS consumers delete in any order, so their cursor does not tell. */
+/** What a group has done with an ordered message. SQS consumers delete in any order, so their cursor does not tell. */
 export function statusFor(cursor: Schema<"Cursor">, { offset, sqsStatus }: { offset: number; sqsStatus?: Schema<"SQSStatus"> }) {
   if (sqsStatus && cursor.consumerGroup === "__sqs__") return sqsStatus;
   if (offset < cursor.nextOffset) return "completed";

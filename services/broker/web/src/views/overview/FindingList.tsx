@@ -44,6 +44,7 @@ const kindLabels: Partial<Record<Finding["kind"], string>> = {
   halted: "Halted",
   expiring: "Lease expiring",
   "long-running": "Running long",
+  "one-partition": "One partition",
   paused: "Paused",
   lagging: "Lagging",
   unread: "Unread",
@@ -68,7 +69,7 @@ function address(
   { check, kind, queue, consumerGroup: group, partition }: Finding,
   opens: Record<string, boolean>,
 ): string | undefined {
-  if (queue && partition) return links.partition(queue, partition);
+  if (queue && partition) return links.partition({ queue, partition });
   if (check === "groups" && group) return href("group", { group, queue, state: kind === "halted" ? kind : undefined });
   if (check === "webhooks" && queue && group) return links.webhook(queue, group);
   if (queue && ["staging", "groups", "max-size"].includes(check)) return links.queue(queue);

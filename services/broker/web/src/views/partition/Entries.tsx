@@ -6,6 +6,7 @@ import { useQuery } from "../../app/query";
 import { href, hrefWith, useRoute } from "../../app/router";
 import { counted, groupName } from "../../ui/format";
 import { Notice } from "../../ui/Page";
+import { failuresOf } from "../groups/failures";
 import { stateOf, states, type Cursor } from "../groups/state";
 import { timelineAt } from "./address";
 import { DeletedEntry, Entry } from "./Entry";
@@ -32,18 +33,25 @@ export function Entries({ messages, page, detail }: Props) {
     async () => (detail.deadLetters > 0 ? (await api.get("/api/v1/dlq", { query, exact: true })).messages : []),
     [query, detail.deadLetters],
   );
+  const failures = useQuery(
+    () => failuresOf(queue, detail.groups),
+    [detail.groups.map(({ heldMessages, failedAt }) => [heldMessages, failedAt])],
+  );
   const offsetOf = (dead: Schema<"DeadLetter">) => (dead.partitionId === partitionId ? dead.offset : null) ?? -1;
-  const deleted = lastPage ? deadLetters.filter((dead) => offsetOf(dead) < (page.firstOffset ?? Infinity)) : [];
+  const deleted = lastPage
+    ? deadLetters.filter((dead) => dead.ordered === detail.ordered && offsetOf(dead) < (page.firstOffset ?? Infinity))
+    : [];
   if (messages.length + deleted.length === 0 && !error) return null;
 
-  // The matches of a search are not neighbors, so they get neither markers nor gaps.
+  // The matches of a search are not neighbors, so they get neither markers nor gaps. Among unordered messages, a group has no one place.
   const markers = (low: number, high: number, elsewhere?: string) =>
-    (!page || messages.length === 0 ? [] : detail.groups)
+    (!page || messages.length === 0 || detail.ordered === false ? [] : detail.groups)
       .filter(({ nextOffset }) => low <= nextOffset && nextOffset <= high)
       .map((cursor) => <Marker key={cursor.consumerGroup} cursor={cursor} queue={queue} elsewhere={elsewhere} />);
   return (
     <>
       {error && <Notice tone="bad">Loading the dead letters failed. {error.message}</Notice>}
+      {failures.error && <Notice tone="bad">Loading the failed messages failed. {failures.error.message}</Notice>}
       <ol class="timeline" aria-label="Messages">
         {markers(newest + 2, Infinity, "further ahead")}
         {markers(newest + 1, newest + 1)}
@@ -57,6 +65,7 @@ export function Entries({ messages, page, detail }: Props) {
                 message={message}
                 previous={omitted === 0 ? below : undefined}
                 groups={detail.groups}
+                failures={failures.data ?? []}
                 deadLetters={deadLetters.filter((dead) => offsetOf(dead) === offset)}
               />
               {markers(offset, offset)}
@@ -96,7 +105,7 @@ function Marker({ cursor, queue, elsewhere }: { cursor: Cursor; queue: string; e
     <li class={`timeline-marker ${tone}`}>
       <span>
         <strong>{groupName(cursor.consumerGroup)}</strong> is{" "}
-        {elsewhere ? <a href={timelineAt(queue, cursor.partition, cursor.nextOffset, payloads)}>{elsewhere}</a> : "here"} ·{" "}
+        {elsewhere ? <a href={timelineAt({ ...cursor, queue }, cursor.nextOffset, payloads)}>{elsewhere}</a> : "here"} ·{" "}
         {text.toLowerCase()}
         {cursor.pending > 0 && !elsewhere && ` · ${counted(cursor.pending, "message")} to go ↑`}
       </span>

@@ -6,9 +6,10 @@ import { duration, groupName } from "../../ui/format";
 import { Badge } from "../../ui/Page";
 import { Time } from "../../ui/Time";
 import { origin } from "../dead-letters/origin";
+import { failuresAt, type Failure } from "../groups/failures";
 import { SeekToMessage } from "../groups/SeekAction";
-import { failedOffset, type Cursor } from "../groups/state";
-import { CursorFailure, DeadLetterFailure } from "../messages/Failure";
+import type { Cursor } from "../groups/state";
+import { DeadLetterFailure, GroupFailure } from "../messages/Failure";
 import { FoldedJson, FoldedPayload } from "../messages/Payload";
 import { ReplayNote } from "../messages/ReplayOf";
 import { explainSkips, MessageStatus, statusFor } from "../messages/status";
@@ -21,17 +22,20 @@ interface Props {
   /** The message that was pushed before it, if the page has that one. */
   previous?: Message;
   groups: Cursor[];
+  failures: Failure[];
   deadLetters: Schema<"DeadLetter">[];
 }
 
-export function Entry({ message, previous, groups, deadLetters }: Props) {
-  const { queue, partition, offset, createdAt, skipped } = message;
+export function Entry({ message, previous, groups, failures, deadLetters }: Props) {
+  const { queue, partition, ordered, offset, createdAt, skipped } = message;
   const chosen = offsetParam(useRoute().params.offset) === offset;
-  const failing = groups.filter((cursor) => failedOffset(cursor) === offset);
-  const working = groups.filter((cursor) => statusFor(cursor, message) === "processing");
+  const failing = failuresAt(offset, groups, failures);
+  // Cursors do not tell the status of an unordered message, so only its own counts.
+  const cursors = ordered === false ? [] : groups;
+  const working = cursors.filter((cursor) => statusFor(cursor, message) === "processing");
   const dead = deadLetters.length > 0 || message.status === "dead_letter";
   const passed = message.status === "completed" && !dead;
-  const done = passed && !skipped && groups.every((cursor) => statusFor(cursor, message) === "completed");
+  const done = passed && !skipped && cursors.every((cursor) => statusFor(cursor, message) === "completed");
   const gap = previous && (Date.parse(createdAt) - Date.parse(previous.createdAt)) / 1000;
   const look = failing.length > 0 ? "failed" : dead ? "dead" : done ? "done" : "";
   return (
@@ -49,10 +53,13 @@ export function Entry({ message, previous, groups, deadLetters }: Props) {
       </div>
       <div class="timeline-body">
         <div class="timeline-heading">
-          <a href={links.message(queue, partition, offset)}>#{offset}</a>
+          <a href={links.message(message, offset)}>#{offset}</a>
           {failing.length > 0 && <Badge tone="bad">Failed</Badge>}
           {dead && <Badge tone="warn">Dead letter</Badge>}
           {passed && skipped && <MessageStatus message={message} />}
+          {ordered === false && failing.length === 0 && message.status !== "completed" && !dead && (
+            <MessageStatus message={message} />
+          )}
           {working.length > 0 && (
             <Badge tone="info">In progress: {working.map((one) => groupName(one.consumerGroup)).join(", ")}</Badge>
           )}
@@ -61,6 +68,7 @@ export function Entry({ message, previous, groups, deadLetters }: Props) {
             small
             queue={queue}
             partition={partition}
+            ordered={ordered}
             offset={offset}
             groups={groups.map((one) => one.consumerGroup)}
           />
@@ -68,8 +76,8 @@ export function Entry({ message, previous, groups, deadLetters }: Props) {
         <FoldedPayload key={chosen} message={message} unfolded={chosen} />
         <ReplayNote original={message.replayOf} />
         {skipped && !dead && <p class="muted small">{explainSkips(skipped)}</p>}
-        {failing.map((cursor) => (
-          <CursorFailure key={cursor.consumerGroup} cursor={cursor} />
+        {failing.map((failure) => (
+          <GroupFailure key={failure.consumerGroup} failure={failure} />
         ))}
         {deadLetters.map((deadLetter) => (
           <DeadLetterFailure key={deadLetter.id} deadLetter={deadLetter} />

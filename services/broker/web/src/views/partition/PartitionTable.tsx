@@ -15,9 +15,9 @@ export function PartitionTable({ partitions, empty }: { partitions: Schema<"Part
       rowKey={({ id }) => id}
       empty={empty}
       columns={[
-        { title: "Partition", cell: (row) => <PartitionLink queue={row.queue} partition={row.name} /> },
+        { title: "Partition", cell: (row) => <PartitionLink queue={row.queue} partition={row.name} ordered={row.ordered} /> },
         { title: "Queue", cell: (row) => <QueueLink queue={row.queue} /> },
-        { title: "State", width: 8.5, cell: stateOf },
+        { title: "State", width: 8.5, cell: (row) => <PartitionState partition={row} /> },
         { title: "Behind by", width: 8, number: true, cell: (row) => (row.pending > 0 ? duration(row.lagSeconds) : "–") },
         { title: "Pending", width: 6.5, number: true, cell: (row) => count(row.pending) },
         { title: "Dead letters", width: 7, number: true, cell: (row) => count(row.deadLetters) },
@@ -27,7 +27,8 @@ export function PartitionTable({ partitions, empty }: { partitions: Schema<"Part
   );
 }
 
-function stateOf({ haltedGroups, pausedGroups, waitingGroups, pending, messages }: Schema<"PartitionSummary">) {
+export function PartitionState({ partition }: { partition: Schema<"PartitionSummary"> }) {
+  const { haltedGroups, pausedGroups, waitingGroups, pending, messages } = partition;
   if (haltedGroups > 0) return <StateBadge state="halted" />;
   if (pausedGroups > 0) return <StateBadge state="paused" />;
   if (waitingGroups > 0) return <StateBadge state="waiting" />;

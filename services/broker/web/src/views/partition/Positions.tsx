@@ -11,6 +11,7 @@ import { SeekAction } from "../groups/SeekAction";
 import { failedOffset, StateBadge, stateOf, type Cursor } from "../groups/state";
 import { ErrorText } from "../messages/Failure";
 import { timelineAt } from "./address";
+import { StuckMessages } from "./StuckMessages";
 import { worstFirst, type Detail } from "./Summary";
 
 export function Positions({ detail }: { detail: Detail }) {
@@ -34,6 +35,8 @@ function Position({ cursor, detail }: { cursor: Cursor; detail: Detail }) {
   const { state, consumerGroup: group, partitionPaused } = cursor;
   const { payloads } = useRoute().params;
   const head = failedOffset(cursor) ?? cursor.nextOffset;
+  const unordered = cursor.ordered === false;
+  const stuck = unordered && Boolean(cursor.heldMessages || cursor.leaseExpiries || cursor.longRunning);
   return (
     <li aria-label={groupName(group)}>
       <strong>
@@ -43,23 +46,26 @@ function Position({ cursor, detail }: { cursor: Cursor; detail: Detail }) {
         <StateBadge state={stateOf(cursor)} />
       </div>
       <div class="position-text">
-        {cursor.pending > 0 ? (
-          <>
-            At <a href={timelineAt(queue, partition, head, payloads)}>message #{head}</a> · {count(cursor.pending)} pending
-          </>
-        ) : (
+        {cursor.pending === 0 ? (
           "Nothing pending"
+        ) : unordered ? (
+          `${count(cursor.pending)} pending · ${count(cursor.leasedMessages ?? 0)} running · ${count(cursor.heldMessages ?? 0)} halted or waiting to retry`
+        ) : (
+          <>
+            At <a href={timelineAt({ queue, partition }, head, payloads)}>message #{head}</a> · {count(cursor.pending)} pending
+          </>
         )}
         <Progress cursor={cursor} retryLimit={cursor.retryLimit ?? detail.retryLimit} />
       </div>
       <div class="row position-actions">
         {(state === "halted" || state === "waiting") && <RetryPartition queue={queue} cursor={cursor} />}
-        {cursor.hasCursor && <SkipMessage queue={queue} cursor={cursor} />}
+        {cursor.hasCursor && !unordered && <SkipMessage queue={queue} cursor={cursor} />}
         {state === "paused" && partitionPaused && <ResumePartition queue={queue} cursor={cursor} />}
         {state !== "paused" && !partitionPaused && <PausePartition queue={queue} cursor={cursor} />}
         <SeekAction group={group} queue={queue} partition={partition} />
       </div>
-      {cursor.lastError !== null && (
+      {stuck && <StuckMessages queue={queue} cursor={cursor} />}
+      {cursor.lastError !== null && !stuck && (
         <div class="failure position-error">
           <span class="small">
             Last error, <Time at={cursor.failedAt} relative />
@@ -72,25 +78,27 @@ function Position({ cursor, detail }: { cursor: Cursor; detail: Detail }) {
 }
 
 function Progress({ cursor, retryLimit }: { cursor: Cursor; retryLimit: number }) {
+  // These members describe one of many unordered messages.
+  const one = cursor.ordered === false ? undefined : cursor;
   return (
     <span class="muted">
-      {cursor.attempts > 0 && ` · ${counted(cursor.attempts, "attempt")}`}
-      {cursor.leaseExpiries && ` · the lease has expired ${count(cursor.leaseExpiries)} times in a row`}
-      {cursor.retriesUsed > 0 && ` · ${count(cursor.retriesUsed)} of ${count(retryLimit)} retries used`}
+      {one && one.attempts > 0 && ` · ${counted(one.attempts, "attempt")}`}
+      {one?.leaseExpiries && ` · the lease has expired ${count(one.leaseExpiries)} times in a row`}
+      {one && one.retriesUsed > 0 && ` · ${count(one.retriesUsed)} of ${count(retryLimit)} retries used`}
       {!cursor.hasCursor && " · not read yet"}
       {cursor.conflation && " · receives only the newest message"}
       {cursor.state === "halted" && cursor.partitionPaused && " · also paused here"}
       {cursor.groupPaused && " · paused in the whole queue"}
-      {cursor.leasedAt && (
+      {one?.leasedAt && (
         <>
           {cursor.worker ? ` · leased by ${cursor.worker} ` : " · leased "}
-          <Time at={cursor.leasedAt} relative />
+          <Time at={one.leasedAt} relative />
         </>
       )}
-      {cursor.leaseExpiresAt && (
+      {one?.leaseExpiresAt && (
         <>
           {" · lease ends "}
-          <Time at={cursor.leaseExpiresAt} relative />
+          <Time at={one.leaseExpiresAt} relative />
         </>
       )}
       {cursor.until && (

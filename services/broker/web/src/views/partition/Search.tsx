@@ -16,7 +16,10 @@ import { PartitionTable } from "./PartitionTable";
 export function Search() {
   const { name, queue } = useRoute().params;
   return (
-    <Page title="Partitions" note="A partition holds the messages of one key, such as a customer or an order, in order.">
+    <Page
+      title="Partitions"
+      note="A partition holds the messages of one key, such as a customer or an order. They are delivered in order, unless they were pushed as unordered."
+    >
       <Filters
         filters={[
           { name: "name", label: "Key contains", placeholder: "customer-7" },

@@ -45,7 +45,7 @@ function Done({ detail }: { detail: Detail }) {
     <>
       <strong>
         {detail.groups.length > 0
-          ? "Nothing is pending for this key."
+          ? `Nothing ${detail.ordered === false ? "unordered " : ""}is pending for this key.`
           : `No group has read the ${counted(detail.messages, "message")} for this key.`}
       </strong>{" "}
       The last message arrived <Time at={detail.lastWriteAt} relative />.
@@ -83,9 +83,12 @@ function Behind({ cursor, queue }: { cursor: Cursor; queue: string }) {
       return (
         <>
           <strong>
-            {group} is halted at message #{cursor.haltedOffset}.
+            {group} {cursor.ordered === false ? "has halted" : "is halted at"} message #{cursor.haltedOffset}.
           </strong>{" "}
-          It receives nothing for this key until someone retries or skips that message. {backlog}
+          {cursor.ordered === false
+            ? "That message waits until someone retries or skips it, and the others continue."
+            : "It receives nothing for this key until someone retries or skips that message."}{" "}
+          {backlog}
         </>
       );
     case "waiting":

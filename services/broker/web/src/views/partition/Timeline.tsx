@@ -25,9 +25,9 @@ const longBacklog = 6;
 const newestShown = 2;
 
 async function load(detail: Detail, start?: number, failed?: number): Promise<MessagePage> {
-  const { queue, name: partition, firstOffset, lastOffset } = detail;
+  const { queue, name: partition, ordered, firstOffset, lastOffset } = detail;
   const list = (limit: number, from?: number) =>
-    api.get("/api/v1/partitions/messages", { query: { queue, partition, start: from, limit }, exact: true });
+    api.get("/api/v1/partitions/messages", { query: { queue, partition, ordered, start: from, limit }, exact: true });
   if (start !== undefined || failed === undefined || failed < firstOffset || lastOffset - failed < longBacklog) {
     return list(pageSize, start);
   }

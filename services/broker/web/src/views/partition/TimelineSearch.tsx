@@ -40,7 +40,7 @@ export function TimelineSearch() {
 
 export function TimelineMatches({ detail }: { detail: Detail }) {
   const { contains, header } = useRoute().params;
-  const query = { queue: detail.queue, partition: detail.name, contains, header, limit: matchesPerRun };
+  const query = { queue: detail.queue, partition: detail.name, ordered: detail.ordered, contains, header, limit: matchesPerRun };
   const search = useSearch(
     async (after) => {
       const page = await api.get("/api/v1/partitions/messages", { query: { ...query, start: offsetParam(after) }, exact: true });

@@ -44,7 +44,7 @@ const headings = [
   {
     id: "failures",
     title: "Failures",
-    note: "A message that keeps failing holds up the rest of its partition until it is given up.",
+    note: "An ordered message that keeps failing holds up the rest of its partition until it is given up. An unordered one holds up no other.",
   },
   {
     id: "retention",

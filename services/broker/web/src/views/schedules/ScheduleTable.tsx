@@ -61,7 +61,7 @@ function Details({ schedule }: { schedule: Row }) {
       <Facts
         of={{
           Key: key,
-          Partition: <PartitionLink queue={queue} partition={partition} />,
+          Partition: <PartitionLink queue={queue} partition={partition} ordered={schedule.ordered} />,
           Fires: timingInWords(schedule),
           "Next firing": <Time at={nextAt} relative />,
           "Last firing": <Time at={lastAt} />,

@@ -10,8 +10,8 @@ import { readSchedule, scheduleExists, timingInWords, writeSchedule, type Name, 
 function Effect({ queue, request }: { queue: string; request: Schema<"ScheduleRequest"> }) {
   return (
     <p>
-      The schedule pushes <strong>1 message</strong> to the partition {request.partition} of {queue} {timingInWords(request)}.
-      Every group of that queue receives it.
+      The schedule pushes <strong>1 {request.ordered === false && "unordered "}message</strong> to the partition{" "}
+      {request.partition} of {queue} {timingInWords(request)}. Every group of that queue receives it.
     </p>
   );
 }
@@ -114,8 +114,17 @@ export function PauseOrResume({ schedule }: { schedule: Row }) {
         </>
       )}
       run={async () => {
-        const { cron, timezone, everyMs, partition, payload, headers } = await readSchedule(schedule);
-        const saved = await writeSchedule(schedule, { cron, timezone, everyMs, partition, payload, headers, paused: pause });
+        const { cron, timezone, everyMs, partition, ordered, payload, headers } = await readSchedule(schedule);
+        const saved = await writeSchedule(schedule, {
+          cron,
+          timezone,
+          everyMs,
+          partition,
+          ordered,
+          payload,
+          headers,
+          paused: pause,
+        });
         return <Saved schedule={saved} verb={pause ? "paused" : "resumed"} />;
       }}
     />

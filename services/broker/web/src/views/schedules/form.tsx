@@ -6,6 +6,7 @@ import { JsonText } from "../../api/json";
 import type { Values } from "../../ui/Action";
 import { Field, FieldRow, parseField } from "../../ui/Form";
 import { HeadersField, readHeaders } from "../../ui/Headers";
+import { readOrdered, UnorderedChoice } from "../messages/UnorderedChoice";
 import type { Stored } from "./schedule";
 
 const minIntervalMs = 1000;
@@ -35,6 +36,7 @@ export function ScheduleFields({ stored }: { stored?: Stored }) {
           <input name="partition" placeholder="Default" defaultValue={stored?.partition} autocomplete="off" />
         </Field>
       </FieldRow>
+      <UnorderedChoice selected={stored?.ordered === false} />
       {/* Both rows stay in the form, so that changing the kind loses nothing that was typed. */}
       <div hidden={kind !== "cron"}>
         <FieldRow>
@@ -92,6 +94,7 @@ export function readRequest(values: Values): Schema<"ScheduleRequest"> {
   return {
     ...readTiming(values),
     partition: partition?.trim() ? partition : "Default",
+    ordered: readOrdered(values),
     payload: new JsonText(payload),
     headers: readHeaders(values.headers),
   };

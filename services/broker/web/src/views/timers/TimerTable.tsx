@@ -31,7 +31,11 @@ export function TimerTable({ timers, empty }: { timers: Timer[]; empty: Componen
             </Fold>
           ),
         },
-        { title: "Partition", width: 9, cell: (row) => <PartitionLink queue={row.queue} partition={row.partition} /> },
+        {
+          title: "Partition",
+          width: 9,
+          cell: (row) => <PartitionLink queue={row.queue} partition={row.partition} ordered={row.ordered} />,
+        },
         {
           title: "Due",
           width: 11,

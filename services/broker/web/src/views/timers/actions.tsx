@@ -70,11 +70,13 @@ export function FireNow({ timer }: { timer: Timer }) {
       }}
       run={async () => {
         // Read it again, because scheduling a timer that has fired would send a second message.
-        const { queue, timerKey, partition, txn, payload, payloadZstd, headers, encrypted } = await current(timer);
+        const { queue, timerKey, partition, ordered, txn, payload, payloadZstd, headers, encrypted } = await current(timer);
         if (encrypted) throw new Error("The timer was replaced by an encrypted one, which cannot be fired early.");
         const { results } = await api.post("/api/v1/timers", {
           body: {
-            operations: [{ op: "reschedule", queue, timerKey, partition, txn, payload, payloadZstd, headers, delayMs: 0 }],
+            operations: [
+              { op: "reschedule", queue, timerKey, partition, ordered, txn, payload, payloadZstd, headers, delayMs: 0 },
+            ],
           },
         });
         if (!results[0]?.ok) throw new Error(firing);

@@ -123,7 +123,7 @@ function Event({ trace, previous, name }: { trace: Trace; previous?: Trace; name
           <Badge tone={toneOf(type)}>{type}</Badge>
           <strong>{trace.transaction_id}</strong>
           <span class="muted">
-            in <QueueLink queue={queue} /> / <PartitionLink queue={queue} partition={partition} />, by{" "}
+            in <QueueLink queue={queue} /> / <PartitionLink queue={queue} partition={partition} ordered={trace.ordered} />, by{" "}
             <GroupLink group={trace.consumer_group} queue={queue} />
           </span>
         </div>

@@ -40,7 +40,7 @@ export function RecentErrors({ webhook: { queue, recentErrors } }: { webhook: We
             width: 7,
             number: true,
             cell: ({ partition, offset }) =>
-              partition === null || offset === null ? "–" : <a href={links.message(queue, partition, offset)}>#{offset}</a>,
+              partition === null || offset === null ? "–" : <a href={links.message({ queue, partition }, offset)}>#{offset}</a>,
           },
           { title: "Attempt", width: 6, number: true, cell: ({ attempt }) => count(attempt) },
         ]}

@@ -29,7 +29,10 @@ export function Webhooks() {
   const { queue, after } = useRoute().params;
   const page = useQuery(() => api.get("/api/v1/webhooks", { query: { queue, after, limit: 50 } }), [queue, after], 5);
   return (
-    <Page title="Webhooks" note="Consumer groups whose messages Queen delivers to an HTTP endpoint, in order for each partition.">
+    <Page
+      title="Webhooks"
+      note="Consumer groups whose messages Queen delivers to an HTTP endpoint, in order for each partition unless they are unordered."
+    >
       {page.data?.enabled === false && <SwitchedOff />}
       <Filters filters={[{ name: "queue", label: "Queue", placeholder: "Exact name" }]} />
       <Card>
