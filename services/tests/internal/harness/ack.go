@@ -19,6 +19,7 @@ type Ack struct {
 	LeaseID       string `json:"leaseId,omitempty"`
 	Error         string `json:"error,omitempty"`
 	Offset        *int64 `json:"offset,omitempty"`
+	DelayMs       int    `json:"delayMs,omitempty"`
 	// ConsumerGroup is read by the single route and in transactions only.
 	ConsumerGroup string `json:"consumerGroup,omitempty"`
 }
