@@ -23,6 +23,7 @@ import (
 	"github.com/queenmq/queen/services/internal/store"
 	"github.com/queenmq/queen/services/internal/testing/longtest"
 	"github.com/queenmq/queen/services/internal/testing/sqltest"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // randomPauses installs triggers that pause statements at random between two row writes, so that
@@ -73,7 +74,8 @@ func TestTheLockOrderHoldsForAnyCallsAtOnce(t *testing.T) {
 		}
 	}
 	require.Positive(t, s.claimed.Load())
-	require.Zero(t, s.Count(`SELECT count(*) FROM (SELECT partition_id FROM queen.log_txns UNION SELECT partition_id FROM queen.log_dlq) AS t
+	require.Zero(t, s.Count(`SELECT count(*) FROM (SELECT partition_id FROM queen.log_txns UNION SELECT partition_id FROM queen.log_dlq
+		UNION SELECT queen.log_pid_v1(partition_id) FROM queen.log_consumers) AS t
 		WHERE NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = t.partition_id)`), "rows without a partition")
 }
 
@@ -107,17 +109,25 @@ type swarm struct {
 	claimed atomic.Int64
 }
 
-func (*swarm) queues() []string     { return shuffled([]string{"n.a", "n.b", "n.c", "n.d", "n.e"}) }
-func (*swarm) partitions() []string { return shuffled([]string{"p", "r", "s"}) }
-func (s *swarm) queue() string      { return s.queues()[0] }
-func (s *swarm) partition() string  { return s.partitions()[0] }
-func (*swarm) group() string        { return oneOf("g", "h") }
+func (*swarm) queues() []string { return shuffled([]string{"n.a", "n.b", "n.c", "n.d", "n.e"}) }
+func (*swarm) partitions() []string {
+	return shuffled([]string{"p", "r", wire.StoredName("r", false), wire.StoredName("s", false)})
+}
+func (s *swarm) queue() string     { return s.queues()[0] }
+func (s *swarm) partition() string { return s.partitions()[0] }
+func (*swarm) group() string       { return oneOf("g", "h") }
 
 func (s *swarm) kinds() map[string]func(context.Context) error {
 	tenant := store.DefaultTenant()
 	return map[string]func(context.Context) error{
 		"push": s.push, "consume": s.consume, "transaction": s.transaction, "timers": s.timers,
 		"purge": s.purge, "redrive": s.redrive, "dead letters": s.deadLetters, "retention": s.retention, "refresh": s.refresh, "streams": s.streams,
+		"shorten": s.shorten, "limits": s.limits,
+		"review": func(ctx context.Context) error {
+			return errors.Join(s.Try(`UPDATE queen.log_consumers SET review_at = review_at - INTERVAL '1 minute', lease_acquired_at = NULL
+				WHERE ctid = ANY (ARRAY(SELECT ctid FROM queen.log_consumers WHERE worker_id IS NULL FOR UPDATE SKIP LOCKED))`),
+				s.Try(`SELECT queen.log_review_overdue_v1(10)`))
+		},
 		"delete queue": func(ctx context.Context) error { return failure(s.store.DeleteQueue(ctx, tenant, s.queue())) },
 		"configure": func(ctx context.Context) error {
 			return failure(s.store.Configure(ctx, tenant, s.queue(), fmt.Appendf(nil, `{"retryLimit": %d}`, rand.IntN(3)), true))
@@ -141,9 +151,9 @@ func (s *swarm) kinds() map[string]func(context.Context) error {
 		},
 		"holds": func(ctx context.Context) error {
 			at := admin.TenantScope{Tenant: tenant, Queue: s.queue(), Group: s.group(), Partition: s.partition()}
-			switch rand.IntN(5) {
+			switch rand.IntN(6) {
 			case 0:
-				at.Partition = oneOf("", at.Partition)
+				at.Partition = oneOf("", wire.UserName(at.Partition))
 				return failure(s.store.Pause(ctx, at, time.Now().Add(oneOf(-time.Hour, 20*time.Millisecond))))
 			case 1:
 				return failure(s.store.ResumePartition(ctx, at))
@@ -151,6 +161,8 @@ func (s *swarm) kinds() map[string]func(context.Context) error {
 				return failure(s.store.ResumeStep(ctx, at, admin.GroupStep{}))
 			case 3:
 				return errors.Join(failure(s.store.BeginSkip(ctx, at, nil)), s.store.EndSkip(ctx, at))
+			case 4:
+				return s.scan(ctx, `SELECT FROM queen.log_end_waits_step_v1($1, $2, $3, $4, 100)`, []any{at.Group, at.Queue, tenant, uuid.Nil})
 			}
 			return s.Try(purgePauses)
 		},
@@ -193,7 +205,7 @@ type swarmBatch struct {
 // claim pops a few messages through a randomly chosen procedure.
 func (s *swarm) claim(ctx context.Context) (batches []swarmBatch, err error) {
 	p := popArgs(s.group(), 1+rand.IntN(4))
-	p.Worker, p.SubMode = uuid.NewString(), "all"
+	p.Worker, p.SubMode, p.RangeSize = uuid.NewString(), "all", rand.IntN(3)
 	var popped store.PopResult
 	switch rand.IntN(4) {
 	case 0:
@@ -207,10 +219,12 @@ func (s *swarm) claim(ctx context.Context) (batches []swarmBatch, err error) {
 	}
 	for _, partition := range popped.Claimed {
 		last := partition.Segments[len(partition.Segments)-1]
-		batches = append(batches, swarmBatch{
-			store.AckRow{PartitionID: partition.PartitionID, Group: p.Group, Worker: p.Worker, End: last.Base + int64(last.Start+last.Take) - 1, Count: 1},
-			store.KnownSegment{PartitionID: partition.PartitionID, Base: last.Base, CreatedAt: last.CreatedAt},
-		})
+		for k := range partition.Cursors() {
+			batches = append(batches, swarmBatch{
+				store.AckRow{PartitionID: k.ID, Group: p.Group, Worker: p.Worker, End: k.Last, Count: 1},
+				store.KnownSegment{PartitionID: partition.Log(), Base: last.Base, CreatedAt: last.CreatedAt},
+			})
+		}
 	}
 	s.claimed.Add(int64(len(batches)))
 	return batches, err
@@ -252,8 +266,33 @@ func (s *swarm) consume(ctx context.Context) error {
 	return failure(s.ackMulti(ctx, rows))
 }
 
+// shorten hands back the last message of each batch, and acknowledges the batches all the same.
+func (s *swarm) shorten(ctx context.Context) error {
+	batches, err := s.claims(ctx)
+	if err != nil || len(batches) == 0 {
+		return err
+	}
+	var leases []store.CursorLease
+	var offsets []int64
+	var rows []store.AckRow
+	for _, b := range batches {
+		leases = append(leases, store.CursorLease{CursorKey: store.CursorKey{PartitionID: b.PartitionID, Group: b.Group}, Worker: b.Worker})
+		offsets, rows = append(offsets, b.End-1), append(rows, b.AckRow)
+	}
+	return errors.Join(failure(s.store.ShortenLeases(ctx, store.DefaultTenant(), leases, offsets)), failure(s.ackMulti(ctx, rows)))
+}
+
+// limits sets limits that allow much, deletes them, or deletes the rows of idle shares.
+func (s *swarm) limits(ctx context.Context) error {
+	if rand.IntN(3) == 0 {
+		return s.Try(`SELECT queen.log_purge_shares_v1(NULL, NULL, 10)`)
+	}
+	return s.scan(ctx, `SELECT FROM queen.log_set_limits_v1($1, $2, $3, NULL, NULL, NULL, NULL, $4, $4, $4::INT, $4)`,
+		[]any{store.DefaultTenant(), s.queue(), s.group(), oneOf(nil, new(50), new(100))})
+}
+
 func (s *swarm) timer() string {
-	op := schedule(oneOf("t", "u", "v"), -1, fmt.Sprintf(`,"partition":%q`, s.partition()))
+	op := schedule(oneOf("t", "u", "v"), -1, fmt.Sprintf(`,"partition":%q`, wire.UserName(s.partition())))
 	return strings.Replace(op, `"queue":"q"`, fmt.Sprintf(`"queue":%q`, s.queue()), 1)
 }
 
