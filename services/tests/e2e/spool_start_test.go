@@ -78,7 +78,7 @@ func TestBrokerThatStartedDuringAnOutageServesOnlyPushes(t *testing.T) {
 	for _, route := range describedRoutes(t, c) {
 		ids.send(t, c, attempt{route: route})
 	}
-	for _, a := range allWrites(`{"leaseId":"{leaseId}","partitionId":"{partitionId}"}`) {
+	for _, a := range allWrites(`{"leaseId":"{leaseId}","partitionId":"00000000-0000-8f00-8000-000000000001","offset":0}`) {
 		if res := ids.send(t, c, a); a.route != "POST /api/v1/push" {
 			require.Equal(t, http.StatusServiceUnavailable, res.Status, "%v: %s", a, res)
 		}

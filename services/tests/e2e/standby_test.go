@@ -61,13 +61,14 @@ func storesNothing(a attempt) bool {
 }
 
 // allWrites lists the requests that change the database, with those first that need a lease. single is
-// a message that is leased alone.
+// an unordered message that is leased alone.
 func allWrites(single string) []attempt {
 	const once = `{"op":"putIfAbsent","ns":"{ns}","value":1,"forever":true,"key":`
 	needsLease := func(a attempt) bool { return strings.HasPrefix(a.route, "POST /api/v1/lease") }
 	return slices.DeleteFunc(slices.Concat([]attempt{
 		{"POST /api/v1/lease/{leaseId}/extend", "", `{"seconds":7200}`},
 		{"POST /api/v1/leases/isolate", "", single},
+		{"POST /api/v1/leases/shorten", "", `{"leases":[` + single + `]}`},
 		{"POST /api/v1/kv", "", `{"operations":[` + once + `"a"}]}`},
 		{"POST /api/v1/kv", "", `{"operations":[` + once + `"b","required":true}]}`},
 		{"POST /api/v1/transaction", "", `{"kv":[` + once + `"c"}]}`},
@@ -94,7 +95,7 @@ func TestNoWriteIsConfirmedWithoutTheStandby(t *testing.T) {
 	c := s.WithTenantHeader(harness.DefaultTenant)
 	ids, _ := populate(t, s.Broker, c, harness.DefaultTenant)
 	c.PushEach(t, "waiting", "p", 2)
-	c.PushEach(t, "single", "p", 1)
+	c.PushQueued(t, unorderedItems("single", "p", 0, 1)...)
 	writes := allWrites(mustJSON(t, c.Pop(t, "single", "wait=true&leaseSeconds=7200").Messages[0]))
 	for _, route := range describedRoutes(t, c) {
 		require.True(t, storesNothing(attempt{route: route}) || slices.ContainsFunc(writes, func(a attempt) bool { return a.route == route }),

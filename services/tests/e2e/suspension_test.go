@@ -62,7 +62,7 @@ func TestEveryRouteRejectsASuspendedTenant(t *testing.T) {
 	grantStreams(t, s.Broker, tenant)
 	c := s.WithTenantHeader(tenant)
 	ids, leased := populate(t, s.Broker, c, tenant)
-	c.PushEach(t, "single", "p", 1)
+	c.PushQueued(t, unorderedItems("single", "p", 0, 1)...)
 	writes := slices.DeleteFunc(allWrites(mustJSON(t, c.Pop(t, "single", "wait=true&leaseSeconds=7200").Messages[0])), func(a attempt) bool {
 		_, path, _ := strings.Cut(a.route, " ")
 		return harness.InstallationWide(path)

@@ -102,6 +102,7 @@ func attemptsByID() []attempt {
 		{"POST /api/v1/ack", "", `{` + first + lease + `,"status":"dlq"}`},
 		{"POST /api/v1/lease/{leaseId}/extend", "", `{"seconds":7200}`},
 		{"POST /api/v1/leases/check", "", `{"leases":[{` + first + lease + `}]}`},
+		{"POST /api/v1/leases/shorten", "", `{"leases":[{` + first + lease + `,"offset":1}]}`}, // TestTheIDOfARangeGivesNoAccess has an unordered lease
 		{"POST /api/v1/leases/isolate", "", `{` + first + lease + `}`},
 		{transact, "", `{"operations":[{"type":"ack",` + first + lease + `},{"type":"ack",` + second + lease + `}]}`},
 		{transact, "", `{"operations":[{"type":"ack",` + first + `}],"requiredLeases":["{leaseId}"]}`},
