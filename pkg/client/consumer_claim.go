@@ -122,7 +122,7 @@ func (c *Consumer) process(p *claim) []Ack {
 	p.sliceBegan, p.writtenAt = time.Now(), time.Now()
 	p.singly = c.batches && p.lease.rateLimited && p.messages[0].DeliveryAttempt > 1 // see settle
 	for p.completed < len(p.messages) {
-		if p.late {
+		if p.late || p.cut.dropped(p.completed) {
 			return p.handBack()
 		}
 		if p.completed > 0 && (!p.singly && p.lease.tooLate() || c.sliceEnded(p.sliceBegan)) {

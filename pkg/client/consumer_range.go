@@ -122,6 +122,13 @@ func (r *rangeCut) confirm() {
 	r.confirmed = true
 }
 
+// dropped reports whether the message at the index may not begin.
+func (r *rangeCut) dropped(index int) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.kept > 0 && index >= r.kept
+}
+
 // gaveAway reports whether the broker has taken back the message at the index.
 func (r *rangeCut) gaveAway(index int) bool {
 	r.mu.Lock()

@@ -92,6 +92,11 @@ class Claim:
         """After a failed batch the claim goes on all the same, because what it hands back would fail again."""
         return not self._singly and self.lease.too_late
 
+    @property
+    def is_under_way(self) -> bool:
+        """It has completed some messages, and has further ones that may begin."""
+        return 0 < self.completed < self._kept
+
     def text_of(self, popped: Popped) -> str:
         return self.lease.text_of(popped)
 

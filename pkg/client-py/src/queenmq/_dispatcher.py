@@ -194,7 +194,7 @@ class Dispatcher:
 
     def begin(self, claim: Claim) -> Call | None:
         """Returns the next call of a claim, unless that has to end, or will be served again later."""
-        make_room = claim.completed > 0 and (self.admission.needs_room(claim) or self._slice_ended(claim))
+        make_room = claim.is_under_way and (self.admission.needs_room(claim) or self._slice_ended(claim))
         hand_back = self.stopping() or claim.late or make_room
         if not hand_back and (pause := self.blocks.pause(claim.paused_at)):
             claim.paused_at = monotonic()
