@@ -57,6 +57,7 @@ class Claim:
     _reported = 0  # An ack of the messages before this index has been sent while the claim went on.
     _committed = 0  # Handlers have completed the messages before this index themselves.
     _failed_end, _failure = 0, ""  # The end and the error of the failed call that reaches furthest.
+    _in_calls = 0.0  # The seconds of its calls, without the waits for a thread or the event loop between them.
     _own_ack = False
     _singly = False  # A batch has failed, so its handler gets one message at a time.
 
@@ -200,7 +201,7 @@ class Claim:
         if self._own_ack:
             ranges.start_over()  # A handler's transaction locks the range, which then cannot be shortened.
         elif self.completed or self._failed_end:
-            ranges.note(self.completed, self._failed_end > 0, monotonic() - self.began)
+            ranges.note(self.completed, self._failed_end > 0, self._in_calls)
 
     def is_checkpoint(self) -> bool:
         """Reports whether the progress after a crash is worth a request. Any rule that includes 1 ends a crash loop."""
@@ -262,7 +263,9 @@ class Claim:
             # What a handler uses may have been closed by the same stop, so its error says nothing about the message.
             outcome = outcome_of(blamed, interrupted=(stopping or call.reason is not None) and not timed_out)
             self.acks, status, error = self._fail(call, blamed, outcome, abandoned), outcome["status"], blamed
-        telemetry.record_call(self.settings, delivered, monotonic() - call.began, status, error)
+        seconds = monotonic() - call.began
+        self._in_calls += seconds
+        telemetry.record_call(self.settings, delivered, seconds, status, error)
         if self.acks is None and self.completed == len(self.messages):
             # The last ack would be enough, but the broker has a cheaper path for acks that name a whole batch.
             whole = not self._own_ack and not self._reported
