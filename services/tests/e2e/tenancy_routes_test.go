@@ -102,7 +102,8 @@ func attemptsByID() []attempt {
 		{"POST /api/v1/ack", "", `{` + first + lease + `,"status":"dlq"}`},
 		{"POST /api/v1/lease/{leaseId}/extend", "", `{"seconds":7200}`},
 		{"POST /api/v1/leases/check", "", `{"leases":[{` + first + lease + `}]}`},
-		{"POST /api/v1/leases/shorten", "", `{"leases":[{` + first + lease + `,"offset":1}]}`}, // TestTheIDOfARangeGivesNoAccess has an unordered lease
+		// This route takes only the id of a range. TestTheIDOfARangeGivesNoAccess tries one that exists.
+		{"POST /api/v1/leases/shorten", "", `{"leases":[{"partitionId":"00000000-0000-8f00-8000-000000000001","offset":1` + lease + `}]}`},
 		{"POST /api/v1/leases/isolate", "", `{` + first + lease + `}`},
 		{transact, "", `{"operations":[{"type":"ack",` + first + lease + `},{"type":"ack",` + second + lease + `}]}`},
 		{transact, "", `{"operations":[{"type":"ack",` + first + `}],"requiredLeases":["{leaseId}"]}`},
