@@ -75,7 +75,7 @@ export function List({ queue, filter }: { queue: string; filter: Filter }) {
 }
 
 function Details({ deadLetter }: { deadLetter: Schema<"DeadLetter"> }) {
-  const { id, queue, partition, offset, errorMessage, error, data } = deadLetter;
+  const { id, offset, errorMessage, error, data } = deadLetter;
   const summary = (
     <>
       {deadLetter.replayOf && (
