@@ -38,6 +38,8 @@ export class Claim implements Source {
   ackedInSql = false;
   /** The broker has taken back the messages that `cut` has dropped. */
   shortened = false;
+  /** The time of its calls, without the waits for the event loop between them. */
+  #inCallsMs = 0;
   /** No message from this index on may begin. */
   #kept = Infinity;
   /** The messages before this index have been given to a handler. */
@@ -94,12 +96,12 @@ export class Claim implements Source {
     return this.shortened || this.lost.isSet ? undefined : this.messages[this.#kept - 1];
   }
 
-  /** Lets the sizes of ranges follow this one, which has ended after that time. */
-  noteIn(ranges: RangeSizer, ms: number): void {
+  /** Lets the sizes of ranges follow this one, which has ended. */
+  noteIn(ranges: RangeSizer): void {
     if (!this.isRange || !this.hasBegun || this.settings.batches) return;
     // A handler's transaction locks the range, which then cannot be shortened.
     if (this.#ownAck) ranges.startOver();
-    else ranges.note(this.#completed, this.#failed.end > 0, ms);
+    else ranges.note(this.#completed, this.#failed.end > 0, this.#inCallsMs);
   }
 
   get hasBegun(): boolean {
@@ -209,6 +211,7 @@ export class Claim implements Source {
         () => asHandler(this.lease, () => this.#invoke(call)),
         this.settings.handlerTimeout,
       );
+      this.#inCallsMs += now() - call.began;
       const unconfirmed = call.expected > this.#committed && !call.abandoned ? await this.#confirm(call) : undefined;
       const failure = result ?? unconfirmed;
       this.call = undefined;

@@ -297,7 +297,7 @@ export class QueueConsumer {
     });
     if (handedBack) this.#prefetch.noteHandBack(permit.granted);
     else if (claim.hasBegun) this.#prefetch.noteClaim(now() - ready);
-    claim.noteIn(this.#prefetch.ranges, now() - ready);
+    claim.noteIn(this.#prefetch.ranges);
     const urgent = claim.hasBegun && claim.delivery !== "first";
     const resume = urgent ? holdHandlers() : undefined;
     permit.release();
