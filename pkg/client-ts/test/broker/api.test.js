@@ -18,7 +18,7 @@ describe("with a broker", { concurrency: true }, () => {
     const [message] = await collect({ queue, group: "g" }, { count: 1 });
     const { data, createdAt, replayOf, producerSub, ...members } = message;
     const expected = { ...options, partition: "7", id: first.id, queue, group: "g", offset: 0, attempt: 1 };
-    assert.deepEqual(members, expected);
+    assert.deepEqual(members, { ...expected, ordered: true });
     assert.deepEqual([message.text, data.é, replayOf, producerSub], [text, 1.1, undefined, undefined]);
     assert.ok(createdAt.getTime() > 0);
   });
@@ -104,7 +104,7 @@ describe("with a broker", { concurrency: true }, () => {
     const [queue, key] = [unique(), "customer/7"];
     const timing = { cron: "0 9 29 2 *", timezone: "Europe/Berlin" };
     const set = await queen.setSchedule(queue, key, 1, timing);
-    const rest = { everyMs: null, partition: "Default", paused: false, lastAt: null, lastError: null };
+    const rest = { everyMs: null, partition: "Default", ordered: true, paused: false, lastAt: null, lastError: null };
     assert.deepEqual(set, { ...timing, ...rest, nextAt: set.nextAt });
     assert.equal(set.nextAt.getUTCHours(), 8);
     assert.deepEqual(await queen.getSchedule(queue, key), set);
