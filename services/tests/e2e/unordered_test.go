@@ -391,3 +391,18 @@ func TestRetentionKeepsAWaitingUnorderedMessageAndNoRowsOfTheOthers(t *testing.T
 	harness.Eventually(t, 2*time.Minute, "all are deleted", func() bool { return count("log_segments") == 0 })
 	require.Equal(t, 1, count("log_partitions"))
 }
+
+func TestAnAckWithoutALeaseDoesNotSucceedForAMessageInAnotherRange(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, `{}`)
+	o.pushUnordered("", 0, 3)
+	got := o.b.Pop(t, o.queue, o.query("batch=3")).Messages
+	o.ackAs("retry", got[0])
+	moved := o.popUpTo(3)
+	o.ackAs("completed", moved[2])
+	stale := moved[1].Ack("completed")
+	stale.PartitionID, stale.LeaseID = moved[2].PartitionID, ""
+	require.False(t, o.b.Ack(t, o.group, stale)[0].Success)
+	o.ackAs("completed", moved[:2]...)
+	require.True(t, o.b.Ack(t, o.group, stale)[0].Noop)
+}

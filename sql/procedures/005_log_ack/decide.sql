@@ -111,6 +111,14 @@ BEGIN
             SELECT max(u.off) INTO v_new FROM unnest(p_offs) AS u (off);
         END IF;
     ELSE
+        IF c.range_end IS NOT NULL THEN
+            -- A message below a range may be open in another, and only a lease says that it was in this one.
+            IF COALESCE(p_worker, '') = '' AND -1 = ANY (p_offs)
+               AND EXISTS (SELECT FROM queen.log_ranges_v1(queen.log_pid_v1(c.partition_id), c.consumer_group) AS r
+                           WHERE r.range_end > r.committed AND r.committed < c.committed) THEN
+                p_offs := array_replace(p_offs, -1::BIGINT, NULL);
+            END IF;
+        END IF;
         -- Classify each status as 'ok', a signal, or NULL if it is unknown.
         SELECT array_agg(CASE
                    WHEN queen.log_all_completed_v1(ARRAY[COALESCE(u.status, '')]) THEN 'ok'

@@ -47,7 +47,7 @@ BEGIN
         END IF;
         -- If an ack has completed that message meanwhile, nothing is left of the lease.
         UPDATE queen.log_consumers AS x
-        SET range_end = v_last, delivered_end = v_last, batch_end = NULLIF(v_last, x.committed),
+        SET range_end = v_last, delivered_end = v_last, batch_end = NULLIF(v_last, x.committed), superseded = queen.log_supersede_v1(x.superseded, x.worker_id),
             worker_id = CASE WHEN v_last > x.committed THEN x.worker_id END, lease_expires_at = CASE WHEN v_last > x.committed THEN x.lease_expires_at END
         WHERE x.ctid = (SELECT n.r_row FROM queen.log_cursor_row_v1(p_pids[i], p_groups[i]) AS n);
     END LOOP;

@@ -268,8 +268,9 @@ BEGIN
     r_pid := v_partition.id;
     SELECT * INTO v_cursor FROM queen.log_consumers AS c WHERE c.partition_id = r_pid AND c.consumer_group = p_group FOR UPDATE;
     IF queen.log_has_ranges_v1(v_cursor) THEN
-        PERFORM queen.log_review_ranges_v1(r_pid, p_group); -- without open ranges, the cursor is then at the next message
         r_pid := (queen.log_skip_cursor_v1(r_pid, p_group, p_offset)).partition_id;
+        -- Without open ranges, a review moves the cursor to the next message. It locks ranges, so no wait for another may follow it.
+        PERFORM queen.log_review_ranges_v1(r_pid, p_group) WHERE r_pid = v_partition.id;
         SELECT * INTO v_cursor FROM queen.log_consumers AS c WHERE c.partition_id = r_pid AND c.consumer_group = p_group FOR UPDATE;
     ELSIF NOT FOUND THEN
         IF queen.log_paused_until_v1(v_id, p_group, p_partition) IS NULL AND NOT queen.log_group_reads_v1(v_id, p_group) THEN

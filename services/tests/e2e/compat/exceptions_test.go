@@ -26,6 +26,7 @@ var exceptions = slices.Concat([]exception{
 	{8, areaOpenAPI, "switchedOn", "POST /api/v1/configure response 200 application/json body.switchedOn is gone"},
 	{8, areaOpenAPI, "/api/v1/system/ephemeral", "POST /api/v1/system/ephemeral response 200 application/json body.detail is gone"},
 	{8, areaOpenAPI, "/api/v1/system/ephemeral", "POST /api/v1/system/ephemeral response 200 application/json body.error is gone"},
+	{8, areaOpenAPI, "/limits", "PUT /api/v1/consumer-groups/{group}/queues/{queue}/limits response 404 is gone"},
 	{8, areaOpenAPI, "maxSizeActive", "PUT /api/v1/queue-defaults response 200 application/json body.effective.maxSizeActive is gone"},
 	{8, areaOutput, "retryDelayActive", "0 queue configure orders --lease-time 1h --namespace shop --task billing: output.options.retryDelayActive is gone"},
 	{8, areaOutput, "ttl", "0 queue configure orders --lease-time 1h --namespace shop --task billing: output.options.ttl is gone"},
