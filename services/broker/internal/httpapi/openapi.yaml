@@ -8515,6 +8515,7 @@ components:
         response: {$ref: '#/components/schemas/WebhookResponse'}
         status: {type: [integer, "null"], description: Null if no response arrived.}
         partition: {type: [string, "null"]}
+        ordered: {$ref: '#/components/schemas/Unordered'}
         offset: {type: [integer, "null"], format: int64}
         attempt: {type: [integer, "null"]}
         ack: {type: boolean, const: true, description: Present if the broker could not store an ack.}

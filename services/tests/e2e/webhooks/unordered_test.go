@@ -31,6 +31,7 @@ func TestAFailingOrHangingRequestHoldsUpNoUnorderedMessage(t *testing.T) {
 		return b.Get(t, "/api/v1/resources/queues/"+h.queue+"/depth?group="+group).Object(t)["pending"] == 2.0
 	})
 	require.Equal(t, "ann", h.awaitHalt(t).LastError.Partition)
+	require.Subset(t, b.Get(t, harness.WebhookPath(h.queue, group)).Object(t)["lastError"], map[string]any{"offset": 1.0, "ordered": false})
 	for _, d := range h.Await(t, messages) {
 		require.Equal(t, "ann", d.Partition)
 	}

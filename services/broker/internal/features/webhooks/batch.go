@@ -47,7 +47,7 @@ func batchesOf(popped *deliver.Result, e *endpoint, deadline time.Time) (batches
 		}
 		original, headers := settle.SplitOriginal(p.TransactionID, p.Headers)
 		m := message{
-			delivery: delivery{id: p.ID, partition: wire.UserName(p.Partition), transactionID: p.TransactionID, offset: p.Offset, attempt: max(p.MessageAttempt, 1)},
+			delivery: delivery{id: p.ID, partition: p.Partition, transactionID: p.TransactionID, offset: p.Offset, attempt: max(p.MessageAttempt, 1)},
 			filtered: e != nil && !e.accepts(headers),
 		}
 		if original != nil { // so that an endpoint recognizes the repeat

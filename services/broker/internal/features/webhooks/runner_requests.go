@@ -145,7 +145,8 @@ func (r *runner) fail(ctx context.Context, b *batch, res *result, now time.Time)
 		r.throttle.waitUntil(now.Add(min(res.retryAfter, maxWait)))
 	}
 	m := &b.messages[b.next]
-	e := errorEntry{Error: res.failure, Response: res.response, Partition: new(m.partition), Offset: new(m.offset), Attempt: new(m.attempt)}
+	e := errorEntry{Error: res.failure, Response: res.response, Offset: new(m.offset), Attempt: new(m.attempt)}
+	e.Partition, e.Ordered = new(wire.UserName(m.partition)), wire.OrderedMember(m.partition)
 	if res.status != 0 {
 		e.Status = new(res.status)
 	}

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/queenmq/queen/services/internal/buildinfo"
+	"github.com/queenmq/queen/services/internal/wire"
 )
 
 // delivery is one attempt to deliver a message.
@@ -64,7 +65,7 @@ func (e *endpoint) signedHeader(d *delivery) http.Header {
 	if d.test {
 		h.Set("Queen-Test", "true")
 	}
-	h.Set("Queen-Partition", percentEncode(d.partition))
+	h.Set("Queen-Partition", percentEncode(wire.UserName(d.partition)))
 	h.Set("Queen-Transaction-Id", percentEncode(d.transactionID))
 	if d.replayOf != "" {
 		h.Set("Queen-Replay-Of", percentEncode(d.replayOf))

@@ -32,6 +32,7 @@ type errorEntry struct {
 	Error     string    `json:"error"`
 	Status    *int      `json:"status"`
 	Partition *string   `json:"partition"`
+	Ordered   *bool     `json:"ordered,omitempty"`
 	Offset    *int64    `json:"offset"`
 	Attempt   *int      `json:"attempt"`
 	// Ack is set if an ack has failed.

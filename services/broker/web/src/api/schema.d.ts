@@ -6230,6 +6230,7 @@ export interface components {
             /** @description Null if no response arrived. */
             status: number | null;
             partition: string | null;
+            ordered?: components["schemas"]["Unordered"];
             /** Format: int64 */
             offset: number | null;
             attempt: number | null;

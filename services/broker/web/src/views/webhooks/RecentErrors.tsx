@@ -33,14 +33,19 @@ export function RecentErrors({ webhook: { queue, recentErrors } }: { webhook: We
           {
             title: "Partition",
             width: 12,
-            cell: ({ partition }) => (partition === null ? "–" : <PartitionLink queue={queue} partition={partition} />),
+            cell: ({ partition, ordered }) =>
+              partition === null ? "–" : <PartitionLink queue={queue} partition={partition} ordered={ordered} />,
           },
           {
             title: "Message",
             width: 7,
             number: true,
-            cell: ({ partition, offset }) =>
-              partition === null || offset === null ? "–" : <a href={links.message({ queue, partition }, offset)}>#{offset}</a>,
+            cell: ({ partition, ordered, offset }) =>
+              partition === null || offset === null ? (
+                "–"
+              ) : (
+                <a href={links.message({ queue, partition, ordered }, offset)}>#{offset}</a>
+              ),
           },
           { title: "Attempt", width: 6, number: true, cell: ({ attempt }) => count(attempt) },
         ]}
