@@ -33,7 +33,7 @@ require (
 	github.com/prometheus/client_model v0.6.3
 	github.com/prometheus/common v0.72.1
 	github.com/prometheus/otlptranslator v1.0.0
-	github.com/queenmq/queen/pkg/client v0.0.0-20270109225146-1c20dd1c3fe8
+	github.com/queenmq/queen/pkg/client v0.0.0-20270110123307-5ef205d0f915
 	github.com/robfig/cron/v3 v3.0.1
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
 	github.com/spf13/cobra v1.10.2

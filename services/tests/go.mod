@@ -24,6 +24,7 @@ require (
 
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
+	github.com/go-json-experiment/json v1.27.2 // indirect
 	github.com/hbollon/go-edlib v1.8.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
 )
@@ -97,7 +98,7 @@ require (
 	github.com/prometheus/procfs v0.22.0 // indirect
 	github.com/prometheus/sigv4 v0.5.0 // indirect
 	github.com/queenmq/queen v0.0.0-00010101000000-000000000000
-	github.com/queenmq/queen/pkg/client v0.0.0-20270109225146-1c20dd1c3fe8
+	github.com/queenmq/queen/pkg/client v0.0.0-20270110123307-5ef205d0f915
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
 	github.com/sirupsen/logrus v1.10.1 // indirect
 	github.com/tidwall/match v1.2.0 // indirect
