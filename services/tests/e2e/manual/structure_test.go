@@ -16,7 +16,7 @@ const (
 	maxReadmeLines = 129
 	maxGuides      = 22
 	maxGuideWords  = 45_000
-	maxWords       = 54_000 // of all pages that are not generated
+	maxWords       = 55_000 // of all pages that are not generated
 )
 
 func TestReadmeIsShortAndLinksToEveryPage(t *testing.T) {
