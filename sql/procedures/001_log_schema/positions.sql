@@ -92,7 +92,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT q.tenant_id, p.queue_id, c.consumer_group, p.id, p.name, p.log_start, p.last_offset, p.oldest_live_at,
            TRUE, c.committed, f.r_wanted, f.r_pending,
-           c.worker_id, queen.log_consumed_v1(c),
+           c.worker_id, queen.log_total_consumed_v1(c),
            CASE WHEN c.assigned_end > c.committed THEN (queen.log_first_range_v1(p.id, c.consumer_group)).halted_offset ELSE c.halted_offset END IS NOT NULL,
            CASE WHEN c.assigned_end > c.committed THEN (queen.log_first_range_v1(p.id, c.consumer_group)).retry_at ELSE c.retry_at END,
            CASE WHEN c.assigned_end > c.committed THEN (queen.log_first_range_v1(p.id, c.consumer_group)).lease_expires_at ELSE c.lease_expires_at END,

@@ -101,7 +101,7 @@ AS $$
 $$;
 
 -- Returns the number of consumed messages. An unordered partition counts them when they are assigned.
-CREATE OR REPLACE FUNCTION queen.log_consumed_v1(c queen.log_consumers)
+CREATE OR REPLACE FUNCTION queen.log_total_consumed_v1(c queen.log_consumers)
 RETURNS BIGINT
 LANGUAGE sql STABLE
 AS $$

@@ -134,7 +134,7 @@ BEGIN
         v_ids := ARRAY(SELECT r.partition_id FROM queen.log_ranges_v1(v_pid, p_group) AS r);
         PERFORM queen.log_review_ranges_v1(v_pid, p_group) WHERE v_ids <> '{}';
         UPDATE queen.log_consumers AS c
-        SET assigned_end = NULL, review_at = NULL, total_consumed = queen.log_consumed_v1(c),
+        SET assigned_end = NULL, review_at = NULL, total_consumed = queen.log_total_consumed_v1(c),
             skipped = queen.log_skipped_after_v1(c.skipped, c.committed, c.committed, NULL)
         WHERE c.partition_id = v_pid AND c.consumer_group = p_group;
         DELETE FROM queen.log_consumers AS c WHERE c.partition_id = ANY (v_ids) AND c.consumer_group = p_group;

@@ -275,7 +275,7 @@ BEGIN
                        'leaseActive', COALESCE(b.r_in_flight > 0, l.leased)
                    ) ORDER BY l.name) AS partitions
             FROM (
-                SELECT p.queue_id, q.name AS queue, p.id, p.name, c.worker_id, COALESCE(queen.log_consumed_v1(c), 0) AS total_consumed,
+                SELECT p.queue_id, q.name AS queue, p.id, p.name, c.worker_id, COALESCE(queen.log_total_consumed_v1(c), 0) AS total_consumed,
                        queen.log_leased_v1(c) IS NOT NULL AS leased, f.r_wanted AS wanted, f.r_pending AS lag
                 FROM queen.queues AS q
                 LEFT JOIN queen.log_subscribers_v1() AS g ON g.r_tenant = p_tenant AND g.r_group = p_group AND g.r_queue_id = q.id

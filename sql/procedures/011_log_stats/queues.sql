@@ -161,7 +161,7 @@ BEGIN
                ) || queen.log_name_json_v1('name', s.r_name) || CASE WHEN p_activity THEN (
                    SELECT jsonb_build_object(
                        'messages', s.stats,
-                       'cursor', jsonb_build_object('totalConsumed', COALESCE(sum(queen.log_consumed_v1(k)), 0), 'batchesConsumed', 0),
+                       'cursor', jsonb_build_object('totalConsumed', COALESCE(sum(queen.log_total_consumed_v1(k)), 0), 'batchesConsumed', 0),
                        'lastActivity', queen.iso_ms_v1(max(k.lease_acquired_at)))
                    FROM queen.log_consumers AS k
                    WHERE k.partition_id = s.r_id

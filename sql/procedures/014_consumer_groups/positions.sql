@@ -69,7 +69,7 @@ DECLARE
 BEGIN
     SELECT * INTO p FROM queen.log_partitions AS x WHERE x.id = p_pid;
     SELECT * INTO c FROM queen.log_consumers AS x WHERE x.partition_id = p_pid AND x.consumer_group = p_group;
-    v_members := jsonb_build_object('totalConsumed', COALESCE(queen.log_consumed_v1(c), 0));
+    v_members := jsonb_build_object('totalConsumed', COALESCE(queen.log_total_consumed_v1(c), 0));
     IF queen.log_unordered_v1(p_pid) THEN
         SELECT v_members || jsonb_build_object('leasedMessages', COALESCE(s.r_leased, 0), 'heldMessages', s.r_held) INTO v_members
         FROM queen.log_range_sums_v1(p_pid, p_group) AS s;

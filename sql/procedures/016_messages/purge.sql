@@ -63,7 +63,7 @@ BEGIN
             attempt_offset = NULL, attempt_count = 0, implicit_acks = NULL, superseded = queen.log_supersede_v1(c.superseded, c.worker_id),
             skipped = CASE WHEN c.assigned_end > c.committed THEN queen.log_skipped_merged_v1(c.skipped, jsonb_build_array(jsonb_build_array(c.committed + 1, u.last, 'unknown')))
                            ELSE queen.log_skipped_after_v1(c.skipped, c.committed, u.last, 'unknown') END,
-            total_consumed = queen.log_consumed_v1(c), retry_at = COALESCE(queen.log_due_again_v1(c.range_end, u.last), c.retry_at)
+            total_consumed = queen.log_total_consumed_v1(c), retry_at = COALESCE(queen.log_due_again_v1(c.range_end, u.last), c.retry_at)
         FROM unnest(v_group.row_id, v_group.lasts) AS u (row_id, last)
         WHERE c.ctid = u.row_id AND c.committed < u.last;
         PERFORM queen.log_release_holds_v1(v_group.pids, v_group.name);
