@@ -28,6 +28,7 @@ func TestEveryQueryReturnsData(t *testing.T) {
 	t.Parallel()
 	i := install(t, allowLoopback)
 	i.putWebhook(t, "mixed", nil)
+	i.Put(t, "/api/v1/consumer-groups/limited/queues/limited/limits", `{"maxRunning":20}`)
 	i.everything(t)
 	i.awaitCalm(t)
 	i.everything(t)
@@ -35,7 +36,7 @@ func TestEveryQueryReturnsData(t *testing.T) {
 	harness.Eventually(t, soon, "the collectors have flushed and the statistics are made", func() bool {
 		return len(i.eval(`queen_queue_pending_messages`)) > 0 && len(i.eval(`queen_consumer_group_lag_messages`)) > 0 &&
 			len(i.eval(`rate(queen_process_push_messages_total[1m]) > 0`)) > 0 && len(i.eval(`rate(queen_webhook_attempt_duration_seconds_count[1m])`)) > 0 &&
-			len(i.eval(`rate(queen_sqs_requests_total{code!="ok"}[1m])`)) > 0
+			len(i.eval(`rate(queen_sqs_requests_total{code!="ok"}[1m])`)) > 0 && len(i.eval(`queen_consumer_group_max_running == 20`)) > 0
 	})
 	require.Len(t, i.eval(`group by (job) (queen_db_pool_max)`), 3, "each service makes its cell known")
 	names := i.metricNames()
